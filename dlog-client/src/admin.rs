@@ -64,6 +64,8 @@ mod groups;
 pub(crate) mod leader;
 mod partitions;
 mod placing;
+pub(crate) mod queue_description;
+mod queues;
 mod tiering;
 mod transactions;
 mod trimming;

@@ -36,7 +36,8 @@
 //! records atomically, use [`Client::transactional_producer`]. The crate's `examples` folder has a
 //! program for each, and the full guide begins in `GUIDE.md`. To hide values from the cluster, see
 //! [`encryption`]. To divide a topic among the instances of a program, use [`Client::shared_consumer`],
-//! and to handle many records at once, its [`Messages`].
+//! and to handle many records at once, its [`Messages`]. For jobs that any number of workers share,
+//! see [`queue`].
 
 #![deny(missing_docs)]
 // Users read these pages without private items.
@@ -67,6 +68,7 @@ mod offsets;
 mod options;
 pub mod partitioner;
 mod producer;
+pub mod queue;
 mod retry;
 mod security;
 mod selection;

@@ -3,11 +3,12 @@
 
 use crate::batch::{self, Attributes, BATCH_HEADER_BYTES, BATCH_LENGTH_END, BatchHeader, BatchLimits, TimestampType};
 use crate::batch_builder::compressed;
-use crate::batch_records::{Records, decode_records, expect_end};
+use crate::batch_records::{Records, decode_records, decode_records_within, expect_end};
 use crate::limits::{BATCH_BYTES_MAX, KIB, MIB, RECORD_OVERHEAD_BYTES_MAX, decompressed_bytes_max};
 use crate::record::{RecordSpan, Rules};
 use crate::{BatchError, Codec, Offset, ProducerSequence, RecordError, TimestampMs, varint};
 use bytes::Bytes;
+use std::ops::Range;
 
 /// The most bytes of a run before compression, unless it is a single record.
 pub(crate) const RUN_BYTES_MAX: usize = MIB;
@@ -40,6 +41,30 @@ impl SplitBatch {
         let (header, bytes, spans) = decode_records(batch).and_then(Records::into_spans).ok()?;
         let fits = |span: &RecordSpan| span.content().len() <= CONTENT_BYTES_MAX;
         (spans.len() == 1 || spans.iter().all(fits)).then_some(SplitBatch { header, bytes, spans })
+    }
+
+    /// Locates the records of any batch that can be decoded, for [`SplitBatch::plain_run`].
+    ///
+    /// # Errors
+    /// If they can't be decoded, or decompress to more than `decompressed_max` bytes.
+    pub fn parse_within(batch: &Bytes, decompressed_max: usize) -> Result<SplitBatch, BatchError> {
+        let (header, bytes, spans) = decode_records_within(batch, decompressed_max).and_then(Records::into_spans)?;
+        Ok(SplitBatch { header, bytes, spans })
+    }
+
+    /// The bytes that it keeps in memory.
+    pub fn memory_bytes(&self) -> usize {
+        self.bytes.len() + size_of_val(&self.spans[..])
+    }
+
+    /// The first records of a range as one uncompressed batch: as many as fit into `bytes_max`, but
+    /// at least one. `None` if the range doesn't begin in this batch.
+    pub fn plain_run(&self, offsets: Range<Offset>, bytes_max: usize) -> Option<(BatchHeader, Bytes)> {
+        let first = self.spans.binary_search_by_key(&offsets.start, |span| self.offset_of(span)).ok()?;
+        let rest = &self.spans[first..];
+        let length = run_length(rest, bytes_max.min(RUN_BYTES_MAX), |span| self.offset_of(span) < offsets.end);
+        let attributes = Attributes { codec: Codec::None, ..self.header.attributes };
+        Some(Source { header: BatchHeader { attributes, ..self.header }, ..self.source() }.assemble(&rest[..length]))
     }
 
     /// Locates the records of a batch from which Kafka's compaction may have removed some. A record that
@@ -80,14 +105,7 @@ impl SplitBatch {
         let (mut runs, mut rest) = (Vec::new(), &self.spans[..]);
         while let Some(first) = rest.iter().position(|span| stays(self.offset_of(span))) {
             rest = &rest[first..];
-            let mut bytes = BATCH_HEADER_BYTES;
-            let continues = |(number, span): &(i32, &RecordSpan)| {
-                bytes += span.content().len() + 2 * varint::VARLONG_BYTES_MAX;
-                let is_near = span.timestamp_delta.checked_sub(rest[0].timestamp_delta).is_some();
-                let is_next = span.offset_delta - rest[0].offset_delta == *number;
-                bytes <= RUN_BYTES_MAX && is_near && is_next && stays(self.offset_of(span))
-            };
-            let (run, after) = rest.split_at((0..).zip(rest).take_while(continues).count().max(1));
+            let (run, after) = rest.split_at(run_length(rest, RUN_BYTES_MAX, |span| stays(self.offset_of(span))));
             runs.push(self.source().build(run));
             rest = after;
         }
@@ -101,6 +119,18 @@ impl SplitBatch {
     fn source(&self) -> Source<'_> {
         Source { header: self.header, bytes: &self.bytes, omits_values: false }
     }
+}
+
+/// How many of the first records form a run; at least one.
+fn run_length(spans: &[RecordSpan], bytes_max: usize, stays: impl Fn(&RecordSpan) -> bool) -> usize {
+    let mut bytes = BATCH_HEADER_BYTES;
+    let continues = |(number, span): &(i32, &RecordSpan)| {
+        bytes += span.content().len() + 2 * varint::VARLONG_BYTES_MAX;
+        let is_near = span.timestamp_delta.checked_sub(spans[0].timestamp_delta).is_some();
+        let is_next = span.offset_delta - spans[0].offset_delta == *number;
+        bytes <= bytes_max && is_near && is_next && stays(span)
+    };
+    (0..).zip(spans).take_while(continues).count().max(1)
 }
 
 /// The stored batch from which runs are built.
@@ -126,6 +156,13 @@ impl Source<'_> {
 
     /// The batch of these consecutive records.
     pub(crate) fn build(&self, run: &[RecordSpan]) -> (BatchHeader, Bytes) {
+        let (header, bytes) = self.assemble(run);
+        debug_assert_eq!(batch::validate(&bytes, BatchLimits::HARD), Ok(header));
+        (header, bytes)
+    }
+
+    /// The same without limits: an earlier version may have stored a record that exceeds them.
+    fn assemble(&self, run: &[RecordSpan]) -> (BatchHeader, Bytes) {
         let (old, first) = (self.header, &run[0]);
         let (codec, mut bytes) = self.encode(run);
         let time = |span: &RecordSpan| TimestampMs(old.base_timestamp.0.wrapping_add(span.timestamp_delta));
@@ -146,7 +183,6 @@ impl Source<'_> {
             ..old
         };
         let header = batch::write_header(&mut bytes, header);
-        debug_assert_eq!(batch::validate(&bytes, BatchLimits::HARD), Ok(header));
         bytes.shrink_to_fit();
         (header, Bytes::from(bytes))
     }
@@ -168,7 +204,8 @@ impl Source<'_> {
             varint::write(&mut plain, number);
             plain.extend_from_slice(content);
         }
-        debug_assert!(plain.len() <= decompressed_bytes_max(0), "every reader may decompress it");
+        let is_plain = self.header.codec() == Codec::None;
+        debug_assert!(is_plain || plain.len() <= decompressed_bytes_max(0), "every reader may decompress it");
         let codec = if plain.len() < COMPRESSED_FROM_BYTES { Codec::None } else { self.header.codec() };
         match codec {
             Codec::None => (codec, plain),

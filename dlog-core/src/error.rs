@@ -148,6 +148,8 @@ numbered! {
         /// The topic is a mirror that isn't promoted, so it takes no records from producers. The code is
         /// `unsafe_refused`.
         MirrorTopic = 8, "mirror_topic";
+        /// The name belongs to another kind of group. The code is `group_in_use`.
+        NotAQueue = 9, "not_a_queue";
     }
 }
 

@@ -34,6 +34,7 @@ mod lz4;
 pub mod mutants;
 pub mod offset;
 pub mod partitioner;
+pub mod queue;
 pub mod record;
 mod snappy;
 pub mod table;

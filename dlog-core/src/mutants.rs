@@ -84,6 +84,10 @@ mutants! {
     GrantBeforeRelease "grant-before-release" "A partition is granted before its last owner has released it."
     CommitOfAnyEpoch "commit-of-any-epoch" "A member of a shared group may commit with any epoch."
 
+    // Queues.
+    NextBeforeRun "next-before-run" "A queue's next offset is written before the jobs that it passes."
+    SettlementOfAnyHolder "settlement-of-any-holder" "A job can be settled with the receipt of an earlier lock."
+    FinishedBeforeCopy "finished-before-copy" "A dead job is finished before the dead-letter topic has it."
     // Membership.
     LearnerCounted "learner-counted" "What learners hold counts for acks as if they voted."
     ChangesBelowState "changes-below-state" "Changes of membership are applied once more by who has them already, from a snapshot or a start."

@@ -20,7 +20,7 @@ pub fn mark_of((topic, index): Partition) -> Partition {
     (topic, PartitionIndex(index.0 | MARK))
 }
 
-fn is_mark((_, index): &Partition) -> bool {
+pub(crate) fn is_mark((_, index): &Partition) -> bool {
     index.0 & MARK != 0
 }
 

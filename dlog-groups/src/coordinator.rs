@@ -1,12 +1,14 @@
 //! [`Coordinator`]: all groups and transactional ids of one log.
 
 mod offsets;
+mod queueing;
 mod sharing;
 
 use crate::changes::Change;
 use crate::error::GroupError;
 use crate::group::{Answers, Caller, Group, SOLE_READER};
 use crate::machine::{Machine, Now, StateView};
+use crate::queue::{self, Queue};
 use crate::request::{
     Answer, CONSUMER, Join, Leaver, Listed, Membership, NAME_BYTES_MAX, Outcome, Partition, PhaseName, Request,
 };
@@ -29,10 +31,15 @@ const STEP_EVERY: Duration = Duration::from_millis(500);
 /// The groups and transactional ids of one log, while this node leads it. The simulator makes
 /// `EPOCH_MAX` small, so that a short run reaches it.
 pub struct Coordinator<C, const EPOCH_MAX: i16 = { transactions::EPOCH_MAX }> {
-    /// The classic groups. No name is in `shared` too.
+    /// The classic groups. No name is in `shared` or `queues` too.
     groups: BTreeMap<String, Group<C>>,
     shared: BTreeMap<String, SharedGroup>,
     heard: Vec<sharing::Heard<C>>,
+    queues: BTreeMap<String, Queue>,
+    /// Until the first step, the queues are here.
+    stored_queues: Option<queue::Stored>,
+    /// The bytes of all queues' runs after the last step.
+    queue_bytes: usize,
     /// Groups that may have changed since the last step.
     touched: BTreeSet<String>,
     stepped: MonotonicTime,
@@ -53,8 +60,18 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
             groups.insert(name, Group::load(value, now));
         }
         let (staging, transactions) = (Staging::load(now, state)?, Transactions::load(now, state, EPOCH_MAX)?);
-        let (shared, heard, touched) = Default::default();
-        let mut coordinator = Coordinator { groups, shared, heard, touched, stepped: now, staging, transactions };
+        let mut coordinator = Coordinator {
+            groups,
+            shared: BTreeMap::new(),
+            heard: Vec::new(),
+            queues: BTreeMap::new(),
+            stored_queues: queue::Stored::load(state)?,
+            queue_bytes: 0,
+            touched: BTreeSet::new(),
+            stepped: now,
+            staging,
+            transactions,
+        };
         coordinator.load_members(now, state)?;
         Ok(coordinator)
     }
@@ -65,6 +82,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
     }
 
     fn take(&mut self, now: Now, state: &impl StateView, request: Request, caller: C, outcome: &mut Outcome<C>) {
+        self.resume_queues(now, outcome);
         let at = now.monotonic;
         let answers = &mut outcome.answers;
         match request {
@@ -111,19 +129,20 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
                 outcome.reads = true;
             }
             Request::Transaction(request) => self.transactions.take(now, state, request, caller, outcome),
+            Request::Queue(request) => self.ask_queue(now, state, *request, caller, outcome),
             Request::List => answers.push((caller, Ok(self.list()))),
-            Request::Describe { group } => {
-                let described = self.groups.get(&group).map(Group::describe);
-                let described = described.or_else(|| self.shared.get(&group).map(SharedGroup::describe));
-                answers.push((caller, described.map(Answer::Described).ok_or(GroupError::UnknownGroup)));
-            }
+            Request::Describe { group } => answers.push((caller, self.describe(&group))),
             Request::Delete { group } => {
-                let deleted = self.delete(state, &group, &mut outcome.changes);
-                answers.push((caller, deleted.map(|()| Answer::Done)));
+                let dissolved = self.dissolve_queue(now, &group, outcome);
+                let deleted = dissolved.and_then(|()| self.delete(state, &group, &mut outcome.changes));
+                outcome.answers.push((caller, deleted.map(|()| Answer::Done)));
             }
             Request::DeleteOffsets { group, partitions, topics } => {
-                let deleted = self.delete_offsets(&group, &partitions, &topics, &mut outcome.changes);
-                answers.push((caller, deleted.map(|()| Answer::Done)));
+                let deleted = match self.queues.contains_key(&group) {
+                    true => self.remove_topics(now, &group, (&topics, &partitions), outcome),
+                    false => self.delete_offsets(&group, &partitions, &topics, &mut outcome.changes),
+                };
+                outcome.answers.push((caller, deleted.map(|()| Answer::Done)));
             }
             Request::DeleteUnusedOffsets { group, topics } => {
                 let deleted = self.delete_unused_offsets(&group, &topics, &mut outcome.changes);
@@ -133,12 +152,14 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
     }
 
     fn finish(&mut self, now: Now, outcome: &mut Outcome<C>) {
+        self.resume_queues(now, outcome);
         let at = now.monotonic;
         self.transactions.finish(now, outcome);
         self.staging.finish(at, outcome);
         let pause = Some(at.since(self.stepped)).filter(|pause| *pause >= STEP_EVERY + PAUSE_MIN);
         self.stepped = at;
         self.finish_shared(now, pause, outcome);
+        self.finish_queues(now, pause, outcome);
         for (name, group) in &mut self.groups {
             if let Some(pause) = pause {
                 group.forgive(pause);
@@ -155,6 +176,8 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
     }
 
     fn expire(&mut self, now: Now, state: &impl StateView, exists: impl Fn(TopicId) -> bool, outcome: &mut Outcome<C>) {
+        self.resume_queues(now, outcome);
+        self.expire_queues(now, state, &exists, outcome);
         let classic = self.groups.iter().map(|(name, group)| (name.clone(), group.empty_since_ms()));
         let groups = Vec::from_iter(classic.chain(self.shared.keys().map(|name| (name.clone(), None))));
         for (name, empty_since_ms) in groups {
@@ -178,7 +201,9 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
 
     fn next_step(&self) -> Option<MonotonicTime> {
         let of_shared = self.shared.values().map(SharedGroup::next_tick);
-        let of_groups = self.groups.values().filter_map(Group::next_tick).chain(of_shared).min();
+        let of_queues = self.queues.values().filter_map(|queue| queue.next_tick);
+        let of_queues = of_queues.chain(self.stored_queues.as_ref().map(|_| self.stepped));
+        let of_groups = self.groups.values().filter_map(Group::next_tick).chain(of_shared).chain(of_queues).min();
         let of_groups = of_groups.map(|due| due.min(self.stepped.plus(STEP_EVERY)));
         [of_groups, self.staging.next_step(), self.transactions.next_step()].into_iter().flatten().min()
     }
@@ -203,6 +228,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         let error = match () {
             () if !is_name(&name) => GroupError::InvalidName,
             () if self.shared.contains_key(&name) => GroupError::Shared,
+            () if self.queues.contains_key(&name) => GroupError::Queue,
             () if !join.member.is_empty() && !self.groups.contains_key(&name) => GroupError::UnknownMember,
             () => {
                 self.groups.entry(name.clone()).or_insert_with(Group::new);
@@ -231,6 +257,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
             phase: group.phase(),
             members: group.len(),
             is_shared: false,
+            is_queue: false,
         };
         let shared = |(name, group): (&String, &SharedGroup)| Listed {
             group: name.clone(),
@@ -238,8 +265,25 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
             phase: group.phase(),
             members: group.len(),
             is_shared: true,
+            is_queue: false,
         };
-        Answer::Groups(self.groups.iter().map(listed).chain(self.shared.iter().map(shared)).collect())
+        let queue = |(name, queue): (&String, &Queue)| Listed {
+            group: name.clone(),
+            kind: dlog_core::queue::KIND.to_owned(),
+            phase: queue.phase(),
+            members: queue.members(),
+            is_shared: false,
+            is_queue: true,
+        };
+        let groups = self.groups.iter().map(listed).chain(self.shared.iter().map(shared));
+        Answer::Groups(groups.chain(self.queues.iter().map(queue)).collect())
+    }
+
+    fn describe(&self, name: &str) -> Result<Answer, GroupError> {
+        let described = self.groups.get(name).map(Group::describe);
+        let described = described.or_else(|| self.shared.get(name).map(SharedGroup::describe));
+        let described = described.or_else(|| self.queues.get(name).map(Queue::describe));
+        described.map(Answer::Described).ok_or(GroupError::UnknownGroup)
     }
 
     fn delete(&mut self, state: &impl StateView, name: &str, changes: &mut Vec<Change>) -> Result<(), GroupError> {

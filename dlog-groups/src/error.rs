@@ -56,6 +56,20 @@ pub enum GroupError {
     /// The group can't be deleted yet.
     #[error("the group has offsets in an open transaction; `dlog transaction list` shows it")]
     InTransaction,
+    #[error("the name belongs to a queue; take its jobs with `dlog queue` or a share consumer, or choose another name")]
+    Queue,
+    #[error("the name belongs to a consumer group, not to a queue")]
+    NotAQueue,
+    #[error("a queue of this name exists; `dlog queue alter` changes it")]
+    QueueExists,
+    /// The queue can't be moved or deleted yet.
+    #[error("{0} of the queue's jobs are locked; stop its workers, and let their locks end")]
+    HasLocks(u64),
+    #[error("the queue has its 1,000 members of Kafka's protocol")]
+    Crowded,
+    /// A queue's settings or topics are invalid.
+    #[error("{0}")]
+    Setting(String),
     /// The refusal of a request about a transaction, or of the check for offsets in one.
     #[error(transparent)]
     Transaction(#[from] crate::transactions::TransactionError),

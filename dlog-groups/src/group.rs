@@ -208,6 +208,7 @@ impl<C: Caller> Group<C> {
         };
         let chosen = matches!(self.phase, Phase::Completing { .. } | Phase::Stable);
         Described {
+            queue_topics: None,
             phase: self.phase(),
             generation: self.generation,
             kind: self.kind.clone(),

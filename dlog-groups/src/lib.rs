@@ -1,5 +1,5 @@
 //! Consumer groups: their members, the partitions of each member, and the committed offsets.
-//! The same logs keep [`transactions`].
+//! The same logs keep [`transactions`], and the jobs of each [`queue`].
 //!
 //! A [`Coordinator`] has the groups of one log. It is a plain state machine: it gets the time and
 //! the requests, and returns answers and *changes* of keys. The [`driver`] runs it while this node
@@ -26,6 +26,7 @@ pub mod error;
 pub mod group;
 pub mod machine;
 pub mod message;
+pub mod queue;
 pub mod request;
 pub mod shared;
 mod staging;

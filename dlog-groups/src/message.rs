@@ -1,5 +1,6 @@
 //! [`Message`]: what a coordinator sends to the leader of another log, or tells its node.
 
+use crate::queue::exchange::{Burial, Span};
 use crate::transactions::Target;
 use dlog_core::transaction::{Check, CheckId, Marker};
 
@@ -14,6 +15,19 @@ pub enum Message {
     Check { id: CheckId, check: Check, group: String },
     /// For the node's metrics.
     Decided(Decision),
+    /// The result comes back as [`crate::queue::Request::Buried`].
+    Bury(Box<Burial>),
+    /// For the node's log: jobs that are finished without an accept or a copy.
+    GivenUp { queue: String, span: Span, fate: Fate },
+}
+
+/// Why jobs are given up.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Fate {
+    /// They have died for this reason, and the queue has no dead-letter topic.
+    Dead(String),
+    /// Their records were deleted.
+    Lost,
 }
 
 /// How a transaction ends.

@@ -1,6 +1,7 @@
 //! The requests to a coordinator, and its answers.
 
 use crate::error::GroupError;
+use crate::queue;
 use crate::shared::{Assignment, Beat, MemberState, Subscription};
 use crate::transactions::{self, TransactionError};
 use bytes::Bytes;
@@ -58,6 +59,8 @@ pub enum Request {
     Marker { group: String, marker: Marker },
     /// A request about a transactional id.
     Transaction(transactions::Request),
+    /// A request about a queue.
+    Queue(Box<queue::Request>),
     /// Lists the groups of this coordinator.
     List,
     /// Describes a group and its members.
@@ -211,6 +214,8 @@ pub enum Answer {
     StableOffsets { offsets: Vec<(Partition, CommittedOffset)>, unstable: Vec<Partition> },
     /// To [`Request::Transaction`].
     Transaction(transactions::Answer),
+    /// To [`Request::Queue`].
+    Queue(Box<queue::Answer>),
     /// To [`Request::List`].
     Groups(Vec<Listed>),
     /// To [`Request::Describe`].
@@ -254,6 +259,7 @@ pub struct Listed {
     pub phase: PhaseName,
     pub members: usize,
     pub is_shared: bool,
+    pub is_queue: bool,
 }
 
 /// The phase of a group, which Kafka calls its state.
@@ -291,14 +297,16 @@ pub struct Described {
     /// The chosen protocol; empty while there is none.
     pub protocol: String,
     pub members: Vec<DescribedMember>,
+    /// The names of its topics, if it is a queue.
+    pub queue_topics: Option<std::collections::BTreeSet<String>>,
 }
 
 impl Described {
     pub fn is_shared(&self) -> bool {
-        self.members.iter().any(|member| member.shared.is_some())
+        self.queue_topics.is_none() && self.members.iter().any(|member| member.shared.is_some())
     }
 
-    /// The names of the topics that its members subscribe to.
+    /// The names of the topics that its members subscribe to, and those of a queue.
     pub fn topics(&self) -> std::collections::BTreeSet<String> {
         let of_member = |member: &DescribedMember| match &member.shared {
             Some(shared) => shared.subscription.all_names().cloned().collect(),
@@ -307,7 +315,7 @@ impl Described {
             }
             None => Vec::new(),
         };
-        self.members.iter().flat_map(of_member).collect()
+        self.members.iter().flat_map(of_member).chain(self.queue_topics.iter().flatten().cloned()).collect()
     }
 }
 

@@ -229,6 +229,7 @@ impl SharedGroup {
             kind: CONSUMER.to_owned(),
             protocol: self.assignor().name().to_owned(),
             members: self.members.iter().map(|(id, member)| member.describe(id)).collect(),
+            queue_topics: None,
         }
     }
 }

@@ -7,7 +7,8 @@
 //! | `staged/`, the same with a producer id (i64 BE) before the topic id | [`StagedValue`] |
 //! | `member/`, the name's length, the name, the member's id | a shared group's member: `shared/member.rs` |
 //!
-//! `transactions/stored.rs` has the keys of transactional ids.
+//! `transactions/stored.rs` has the keys of transactional ids, and `queue/stored.rs` those of
+//! queues.
 
 use crate::request::{CommittedOffset, Partition};
 use crate::staging::Staged;
@@ -139,7 +140,7 @@ pub(crate) fn group_of(key: &[u8]) -> Option<&str> {
     split_name(key.strip_prefix(OFFSETS)?).map(|(group, _)| group)
 }
 
-fn split_name(bytes: &[u8]) -> Option<(&str, &[u8])> {
+pub(crate) fn split_name(bytes: &[u8]) -> Option<(&str, &[u8])> {
     let (length, rest) = bytes.split_first_chunk::<2>()?;
     let (name, rest) = rest.split_at_checked(usize::from(u16::from_be_bytes(*length)))?;
     Some((str::from_utf8(name).ok()?, rest))

@@ -14,6 +14,7 @@ pub mod lookup;
 pub mod metrics_page;
 pub mod offsets;
 pub mod peers;
+pub mod queues;
 pub mod racks;
 pub mod security;
 pub mod successor;

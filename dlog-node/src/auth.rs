@@ -131,6 +131,15 @@ impl Auth {
         self.rules.borrow().mode == Mode::Open
     }
 
+    /// Checks a permission of a user that isn't calling, but for whom the node acts.
+    pub(crate) fn check_user(&self, user: &str, permission: Permission<'_>) -> Result<(), ErrorDetail> {
+        let Permission { operation, resource, name } = permission;
+        match self.rules.borrow().access.allows(user, operation, resource, name) {
+            true => Ok(()),
+            false => Err(ErrorDetail::rejected(ErrorCode::PermissionDenied, Stage::Service, permission.refusal(user))),
+        }
+    }
+
     /// The certificates that new handshakes use.
     pub fn certificates(&self) -> Option<Arc<Certificates>> {
         self.rules.borrow().certificates.clone()

@@ -19,6 +19,7 @@ pub mod leaders;
 pub mod leadership;
 pub mod links;
 pub mod planner;
+pub mod queues;
 pub mod reach;
 pub mod readiness;
 pub mod reconciler;

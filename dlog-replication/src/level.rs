@@ -47,6 +47,7 @@
 //! - names of users with any signs
 //! - tables with `kv.partitioner=fnv1a`
 //! - session timeouts of single groups: [`SetGroupSession`](crate::command::SetGroupSession)
+//! - queues
 
 use crate::command::CommandBody;
 use crate::settings::level_of;
@@ -97,6 +98,9 @@ pub const LEVEL_OF_FNV: u32 = 6;
 pub const LEVEL_OF_GROUP_SESSIONS: u32 = 6;
 /// The level from which filters read JSON behind the framing of a schema registry.
 pub const LEVEL_OF_FRAMED_JSON: u32 = 6;
+/// The level from which a group may be a queue. An older coordinator would take it for another
+/// kind.
+pub const LEVEL_OF_QUEUES: u32 = 6;
 
 impl CommandBody {
     /// The level that the catalogue must have before such a command may be proposed.

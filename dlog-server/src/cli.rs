@@ -19,7 +19,7 @@ use crate::startup::serve_args::file::Sources;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use dlog_tools::cli::{
     args, audit, bench, cert, cluster, console, consume, group, id, key, kv, login, mirror, node, offsets, partition,
-    placement, produce, sql, token, topic, transaction, user,
+    placement, produce, queue, sql, token, topic, transaction, user,
 };
 use dlog_tools::format::show::problem;
 use dlog_tools::format::{exit, out};
@@ -58,6 +58,10 @@ enum Command {
     /// Show consumer groups and their lag, reset their offsets, or delete them
     #[command(subcommand)]
     Group(group::GroupCommand),
+    /// Share the records of topics as jobs among any number of workers, with retries and dead
+    /// letters
+    #[command(subcommand)]
+    Queue(queue::QueueCommand),
     /// List, describe and abort transactions
     #[command(subcommand)]
     Transaction(transaction::TransactionCommand),
@@ -148,6 +152,7 @@ pub fn run(cli: Cli) -> ExitCode {
         Command::Sql(args) => sql::run(&args),
         Command::Offsets(args) => offsets::run(args),
         Command::Group(command) => group::run(command),
+        Command::Queue(command) => queue::run(command),
         Command::Transaction(command) => transaction::run(command),
         Command::Kv(command) => kv::run(command),
         Command::Id(args) => id::run(args),

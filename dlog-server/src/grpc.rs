@@ -16,6 +16,7 @@ pub mod methods;
 pub mod peer;
 pub mod peer_routes;
 pub mod produce;
+pub mod queues;
 pub mod responses;
 pub mod security;
 pub mod status;

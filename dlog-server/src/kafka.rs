@@ -39,11 +39,13 @@ mod incremental_alter_configs;
 mod leader_epochs;
 mod list_offsets;
 mod metadata;
+mod newer_versions;
 mod order;
 mod passwords;
 mod pipeline;
 mod produce;
 mod producer_id;
+mod queues;
 mod quotas;
 mod reassignments;
 mod repeats;
@@ -66,6 +68,8 @@ use dlog_core::ErrorCode;
 use dlog_core::error::ErrorDetail;
 use dlog_core::{PartitionIndex, Term};
 use dlog_node::api::cluster::metadata::Metadata;
+use dlog_node::api::groups::GroupApi;
+use dlog_node::api::queues::QueueApi;
 use dlog_node::api::{NodeContext, ReplicaHandle, lookup};
 use dlog_node::auth::{Caller, Direction, Operation, Permission};
 use dlog_protocol::TopicRef;
@@ -84,6 +88,8 @@ pub struct Broker {
     /// Cancelled when the listener closes, so that waiting requests end.
     closing: CancellationToken,
     metadata: Arc<Metadata>,
+    queues: Arc<QueueApi>,
+    share_sessions: queues::sessions::Sessions,
     /// The memory of the request that it answers. A connection sets this in its own clone.
     budget: Budget,
     /// Whose request it answers. A connection sets this in its own clone.
@@ -97,7 +103,18 @@ impl Broker {
     pub fn new(context: Arc<NodeContext>, metadata: Arc<Metadata>, closing: CancellationToken) -> Broker {
         let budget = Budget::new(context.memory().requests.reservation());
         let age = Arc::new(Age::new(Instant::now()));
-        Broker { caller: Caller::anonymous(context.auth()), context, closing, metadata, budget, age }
+        let queues = QueueApi::new(GroupApi::for_clients(Arc::clone(&context), Arc::clone(&metadata), closing.clone()));
+        let share_sessions = queues::sessions::Sessions::default();
+        Broker {
+            caller: Caller::anonymous(context.auth()),
+            context,
+            closing,
+            metadata,
+            queues,
+            share_sessions,
+            budget,
+            age,
+        }
     }
 
     fn context(&self) -> &Arc<NodeContext> {

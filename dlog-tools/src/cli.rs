@@ -26,6 +26,7 @@ pub mod partition;
 pub mod placement;
 pub mod produce;
 pub mod progress;
+pub mod queue;
 pub mod runtime;
 pub mod signals;
 pub mod similar;

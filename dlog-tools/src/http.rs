@@ -22,6 +22,7 @@ mod openapi;
 mod page;
 mod problem;
 mod query;
+mod queues;
 mod read;
 mod recent;
 mod reconnect;

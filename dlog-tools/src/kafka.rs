@@ -8,6 +8,7 @@ mod fetcher;
 mod groups;
 mod properties;
 mod settings;
+mod share_groups;
 
 pub use access::{Access, Acl, Quota};
 pub use cluster::{Bounds, Kafka, Metadata, Origin, Route, Setting, Topic};

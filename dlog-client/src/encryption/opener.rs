@@ -26,6 +26,7 @@ pub struct Opener {
     refused: Option<((EnvelopeHash, u32), Cause)>,
     /// Room for opened values.
     buffer: BytesMut,
+    checks_order: bool,
 }
 
 /// A data key that is ready for use. The next record most likely has the same, and then costs no
@@ -43,7 +44,14 @@ impl Opener {
     /// data key, unless [`Opener::begins_at_zero`] is called.
     pub fn new(decryption: Decryption, topic: &str) -> Opener {
         let (topic, others) = (topic.to_owned(), KnownKeys::new());
-        Opener { decryption, topic, current: None, others, refused: None, buffer: BytesMut::new() }
+        Opener { decryption, topic, current: None, others, refused: None, buffer: BytesMut::new(), checks_order: true }
+    }
+
+    /// This opener for records that come in any order and any number of times, as jobs do. It
+    /// notices no gap and no replay.
+    #[must_use]
+    pub fn unordered(self) -> Opener {
+        Opener { checks_order: false, ..self }
     }
 
     /// Says that the partition is read from offset 0, so that no data key's first records may be
@@ -93,7 +101,9 @@ impl Opener {
             return Err(Cause::Changed("its value, key or headers don't fit its seal"));
         };
         let history = self.others.histories.get(&partition).copied().unwrap_or_default();
-        known.count(number, history, self.decryption.allows_gaps)?;
+        if self.checks_order {
+            known.count(number, history, self.decryption.allows_gaps)?;
+        }
         record.headers.retain(|header| !is_own_header(&header.key));
         if let Some(value) = &mut record.value {
             *value = text;

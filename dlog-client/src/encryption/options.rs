@@ -141,6 +141,10 @@ impl Decryption {
         Decryption { filter: Some(filter), ..self }
     }
 
+    pub(crate) fn has_filter(&self) -> bool {
+        self.filter.is_some()
+    }
+
     /// Passes over records that can't be verified, and calls `report` for each, instead of failing.
     /// A group commits past them.
     #[must_use]

@@ -71,6 +71,9 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         if !is_name(&from.group) {
             return Err(GroupError::InvalidName);
         }
+        if self.queues.contains_key(&from.group) {
+            return Err(GroupError::Queue);
+        }
         if from.generation < 0 && !self.groups.contains_key(&from.group) {
             self.groups.insert(from.group.clone(), Group::new());
         }

@@ -59,6 +59,9 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         if !is_name(&name) {
             return Err(GroupError::InvalidName);
         }
+        if self.queues.contains_key(&name) {
+            return Err(GroupError::Queue);
+        }
         if classic.is_some_and(|group| group.phase() != PhaseName::Empty) {
             return Err(GroupError::NotShared);
         }

@@ -3,6 +3,7 @@
 mod clocks;
 mod deletion;
 mod identities;
+mod queues;
 mod sharing;
 mod sizes;
 mod staging;

@@ -180,6 +180,25 @@ pub fn check(context: &NodeContext, caller: &Caller, submission: &Submission) ->
     Ok(Checked { append_time, rule, ..Checked::new(&catalogue, topic, log, origin) })
 }
 
+/// Passes a batch to its shard that a node has built itself. Only the hard limits apply to it.
+pub(super) fn submit_own(
+    context: &NodeContext,
+    topic: &TopicInfo,
+    partition: PartitionIndex,
+    batch: Bytes,
+    deadline: Instant,
+) -> Result<Submitted, ErrorDetail> {
+    let catalogue = context.catalogue();
+    let log = lookup::partition(&catalogue, topic, partition)?.log;
+    check_leader(context, &catalogue, log)?;
+    dlog_core::batch::validate_records(&batch).map_err(|error| invalid_argument(error.to_string()))?;
+    let append_time = (topic.settings.timestamp_type() == TimestampType::Append).then(wall_clock);
+    let checked = Checked { append_time, ..Checked::new(&catalogue, topic, log, Origin::Producer) };
+    let topic = TopicRef::Id(topic.topic);
+    let submission = Submission { topic, partition, batch, acks: Acks::Quorum, transaction: None, deadline };
+    hand_over(context, submission, checked, None, None)
+}
+
 /// Checks that this node takes records for a log. It comes before a batch is hashed, so that a request
 /// to the wrong node costs little.
 pub(super) fn check_leader(context: &NodeContext, catalogue: &Catalogue, log: LogId) -> Result<(), ErrorDetail> {

@@ -11,8 +11,9 @@ mod show;
 
 pub use crate::state::groups::partition_of;
 pub use assignment::{add_classic_format, by_topic};
+pub(super) use committed_offsets::topic_name;
 use dlog_core::NodeId;
-use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::error::{ErrorCode, ErrorDetail, ErrorReason, Stage};
 use dlog_core::limits::COORDINATOR_TOPIC;
 use dlog_core::transaction::ProducerEpoch;
 use dlog_groups::{Answer, GroupError};
@@ -57,6 +58,14 @@ impl GroupApi {
 
     pub fn context(&self) -> &Arc<NodeContext> {
         &self.context
+    }
+
+    pub(super) fn metadata(&self) -> &Metadata {
+        &self.metadata
+    }
+
+    pub(super) fn closing(&self) -> &CancellationToken {
+        &self.closing
     }
 
     pub(super) fn passes_on(&self) -> bool {
@@ -119,10 +128,15 @@ impl GroupApi {
 }
 
 /// Converts a coordinator's error to the error for a client.
-fn refusal(error: &GroupError) -> ErrorDetail {
+pub(super) fn refusal(error: &GroupError) -> ErrorDetail {
     let code = match error {
         GroupError::Transaction(error) => return super::transactions::service::refusal(error),
+        GroupError::NotAQueue => {
+            let error = ErrorDetail::rejected(ErrorCode::GroupInUse, Stage::Service, error.to_string());
+            return error.with_reason(ErrorReason::NotAQueue);
+        }
         GroupError::UnknownGroup => ErrorCode::UnknownGroup,
+        GroupError::Setting(_) => ErrorCode::InvalidArgument,
         GroupError::InvalidName | GroupError::Metadata | GroupError::Session | GroupError::Full => {
             ErrorCode::InvalidArgument
         }
@@ -139,12 +153,16 @@ fn refusal(error: &GroupError) -> ErrorDetail {
         | GroupError::InTransaction
         | GroupError::Shared
         | GroupError::NotShared
+        | GroupError::Queue
+        | GroupError::QueueExists
+        | GroupError::HasLocks(_)
+        | GroupError::Crowded
         | GroupError::InUse(_) => ErrorCode::GroupInUse,
     };
     ErrorDetail::rejected(code, Stage::Service, error.to_string())
 }
 
-fn unexpected() -> ErrorDetail {
+pub(super) fn unexpected() -> ErrorDetail {
     ErrorDetail::unknown(
         ErrorCode::Internal,
         Stage::Service,

@@ -139,12 +139,31 @@ fn groups(samples: &mut Samples, context: &NodeContext) {
         samples.add(families::GROUP_LAG_SECONDS, labels(), Value::Real(seconds));
         samples.add(families::GROUP_LOST, labels(), Value::Whole(lag.lost));
     }
+    jobs(samples, context);
     for (result, count) in ["committed", "aborted", "timed_out"].into_iter().zip(&context.metrics.transactions) {
         samples.labelled(families::TRANSACTIONS, "result", result, count.get());
     }
     let oldest = context.groups.busy_transactions().iter().filter_map(|id| id.began_ms).min();
     let seconds = oldest.map_or(0.0, |since| (now_ms - since).max(0) as f64 / 1000.0);
     samples.add(families::TRANSACTION_OLDEST, Vec::new(), Value::Real(seconds));
+}
+
+fn jobs(samples: &mut Samples, context: &NodeContext) {
+    for described in context.groups.queues().iter().take(GROUP_LAGS_MAX) {
+        let (Some(definition), Some(jobs)) = (&described.definition, described.jobs) else { continue };
+        let known = [
+            ("locked", jobs.locked),
+            ("delayed", jobs.delayed),
+            ("dying", jobs.dying),
+            ("dead", jobs.dead),
+            ("lost", jobs.lost),
+        ];
+        // An unknown number has no sample.
+        for (state, count) in jobs.ready.map(|ready| ("ready", ready)).into_iter().chain(known) {
+            let labels = vec![("queue", definition.queue.clone()), ("state", state.to_owned())];
+            samples.add(families::QUEUE_JOBS, labels, Value::Whole(count));
+        }
+    }
 }
 
 fn copies(samples: &mut Samples, context: &NodeContext) {

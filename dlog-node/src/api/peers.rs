@@ -7,6 +7,7 @@ pub use incoming::PeerConnection;
 use super::admin::tier;
 use super::transactions::targets;
 use crate::api::groups::GroupApi;
+use crate::api::queues::QueueApi;
 use crate::auth::{Auth, Transport};
 use crate::base::errors::shutting_down;
 use crate::cluster::bootstrap::BootstrapState;
@@ -35,12 +36,13 @@ pub(crate) struct Formed {
     pub greet: Greeter,
     /// The consumer groups that this node coordinates.
     pub groups: GroupApi,
+    pub queues: Arc<QueueApi>,
 }
 
 impl Formed {
     pub fn new(context: Arc<NodeContext>, hello: Arc<HelloCheck>, greet: Greeter) -> Formed {
         let groups = GroupApi::for_peers(Arc::clone(&context));
-        Formed { context, hello, greet, groups }
+        Formed { context, hello, greet, queues: QueueApi::new(groups.clone()), groups }
     }
 
     /// The error until the cluster is formed.
@@ -70,6 +72,14 @@ impl PeerApi {
     /// `unavailable` until the cluster is formed.
     pub fn groups(&self) -> Result<GroupApi, ErrorDetail> {
         self.formed().map(|formed| formed.groups.clone())
+    }
+
+    /// The same for queues.
+    ///
+    /// # Errors
+    /// `unavailable` until the cluster is formed.
+    pub fn queues(&self) -> Result<Arc<QueueApi>, ErrorDetail> {
+        self.formed().map(|formed| Arc::clone(&formed.queues))
     }
 
     pub fn auth(&self) -> &Arc<Auth> {

@@ -47,6 +47,7 @@ pub fn health_issues(context: &NodeContext) -> Vec<NodeTrouble> {
     let all = all.chain(stalls::issues(context)).chain(lookups(context)).chain(mirrors::issues(context));
     let all =
         all.chain(damaged(context)).chain(different(context)).chain(lost(context)).chain(fullness::issues(context));
+    let all = all.chain(super::queues::issues(context));
     all.chain(compaction(context)).chain(super::transactions::stuck(context)).chain(tier::issues(context)).collect()
 }
 

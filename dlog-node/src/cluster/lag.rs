@@ -66,7 +66,7 @@ pub async fn measure(context: &Arc<NodeContext>) -> (Arc<Vec<TopicLag>>, Vec<Str
 async fn subscribed(context: &Arc<NodeContext>) -> Vec<(String, Option<BTreeSet<String>>)> {
     let mut asked = JoinSet::new();
     for Listed { group, .. } in
-        Groups::list_here(context, None).await.into_values().flatten().filter(|it| it.members > 0)
+        Groups::list_here(context, None).await.into_values().flatten().filter(|it| it.members > 0 || it.is_queue)
     {
         let context = Arc::clone(context);
         asked.spawn(async move {
@@ -128,6 +128,7 @@ pub async fn keep_measuring(context: Arc<NodeContext>) {
     loop {
         tokio::time::sleep(MEASURE_EVERY).await;
         measure(&context).await;
+        super::queues::measure(&context).await;
     }
 }
 

@@ -85,6 +85,7 @@ families! {
     GROUP_LAG_RECORDS = Gauge "dlog_group_lag_records", "Records that a consumer group has yet to read in a topic, as its coordinator last measured.";
     GROUP_LAG_SECONDS = Gauge "dlog_group_lag_seconds", "Age of the oldest batch that a consumer group has yet to read in a topic.";
     GROUP_LOST = Gauge "dlog_group_lost_records", "Records of a topic that were deleted before a consumer group read them.";
+    QUEUE_JOBS = Gauge "dlog_queue_jobs", "Jobs of a queue, by state: ready, locked, delayed, dying, dead or lost.";
     MIRROR_AGE = Gauge "dlog_mirror_age_seconds", "Time since a mirrored topic last had all records of its source, or else since it was created.";
     MIRROR_LOST = Gauge "dlog_mirror_lost_offsets", "Offsets that the mirror of a topic has passed without copying them.";
     TRANSACTIONS = Counter "dlog_transactions", "Transactions that coordinators on this node have decided, by result.";

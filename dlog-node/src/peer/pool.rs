@@ -11,6 +11,8 @@ use dlog_protocol::tls::{self, TlsClient};
 use dlog_protocol::v1::groups_client::GroupsClient;
 use dlog_protocol::v1::members_client::MembersClient;
 use dlog_protocol::v1::peer_client::PeerClient;
+use dlog_protocol::v1::queue_peer_client::QueuePeerClient;
+use dlog_protocol::v1::queues_client::QueuesClient;
 use dlog_protocol::v1::transactions_client::TransactionsClient;
 use dlog_protocol::v1::{
     AccessReportRequest, AccessReportResponse, AgesRequest, AgesResponse, CheckTransactionRequest,
@@ -49,6 +51,7 @@ enum Lane {
     Checks,
     Markers,
     Probes,
+    Queues,
 }
 
 /// How every connection between nodes is set up.
@@ -105,6 +108,22 @@ impl PeerPool {
     /// `unavailable` if its address is unknown.
     pub fn transactions(&self, node: NodeId) -> Result<TransactionsClient<Channel>, ErrorDetail> {
         self.channel(node).map(services::transactions_client)
+    }
+
+    /// The coordinators of queues at `node`.
+    ///
+    /// # Errors
+    /// `unavailable` if its address is unknown.
+    pub fn queues(&self, node: NodeId) -> Result<QueuesClient<Channel>, ErrorDetail> {
+        self.channel(node).map(services::queues_client)
+    }
+
+    /// The calls that takes and dead letters make at `node`.
+    ///
+    /// # Errors
+    /// `unavailable` if its address is unknown.
+    pub fn queue_peer(&self, node: NodeId) -> Result<QueuePeerClient<Channel>, ErrorDetail> {
+        self.channel_of(node, Lane::Queues).map(services::queue_peer_client)
     }
 
     /// A call that only nodes of this cluster answer.

@@ -2,12 +2,14 @@
 //!
 //! A read returns batches, or one thing to wait for. `answer` counts it against the node's memory,
 //! and Kafka's clients get it as it is. `records` turns it into what dlog's own readers get. `visible`,
-//! `by_time` and `lag` search with it. The pure decisions are in [`dlog_shard::read`].
+//! `by_time` and `lag` search with it, and `jobs` reads for queues.
+//! The pure decisions are in [`dlog_shard::read`].
 
 mod answer;
 mod by_time;
 mod filling;
 mod filtering;
+mod jobs;
 mod lag;
 mod records;
 #[cfg(test)]
@@ -19,6 +21,7 @@ pub use answer::Answer;
 pub use by_time::TimeQuery;
 pub use dlog_shard::read::drop_hidden;
 pub use filtering::Filtering;
+pub use jobs::{Content, Piece, Splits, Wanted};
 pub(crate) use lag::Searches;
 pub use records::{Chunk, RecordOptions};
 pub(crate) use tiered::Fetches;

@@ -11,6 +11,7 @@ use dlog_core::limits::COORDINATORS;
 use dlog_core::{LogId, MonotonicTime, PartitionIndex, ReplicaId, Term};
 use dlog_groups::transactions::Described;
 use dlog_groups::{Answer, GroupError, Request, coordinator_of};
+use dlog_protocol::v1::DescribeQueueResponse;
 use states::{LogState, States};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -26,6 +27,7 @@ pub struct Groups {
     pub(crate) caught_up: Mutex<BTreeMap<LogId, Term>>,
     pub(crate) lags: Mutex<Arc<Vec<TopicLag>>>,
     pub(crate) busy: Mutex<Arc<Vec<Described>>>,
+    pub(crate) described_queues: Mutex<Arc<Vec<DescribeQueueResponse>>>,
     took_over: watch::Sender<MonotonicTime>,
     led: Arc<lists::Led>,
 }
@@ -54,12 +56,17 @@ impl Groups {
     /// Creates the coordinators over the stored states of this node's replicas.
     pub fn new(states: States) -> Groups {
         let (queues, caught_up, lags, busy, took_over, led) = Default::default();
-        Groups { states, queues, caught_up, lags, busy, took_over, led }
+        Groups { states, queues, caught_up, lags, busy, described_queues: Mutex::default(), took_over, led }
     }
 
     /// The lag of the groups that this node coordinates, as last measured.
     pub fn lags(&self) -> Arc<Vec<TopicLag>> {
         Arc::clone(&self.lags.lock().expect("no holder panics"))
+    }
+
+    /// The work queues that this node coordinates, as last measured.
+    pub fn queues(&self) -> Arc<Vec<DescribeQueueResponse>> {
+        Arc::clone(&self.described_queues.lock().expect("no holder panics"))
     }
 
     /// Like [`NodeContext::ask_group`], for a coordinator by its number.

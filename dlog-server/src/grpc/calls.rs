@@ -9,6 +9,7 @@ use crate::grpc::cluster::ClusterService;
 use crate::grpc::groups::GroupsService;
 use crate::grpc::ids::IdsService;
 use crate::grpc::log::LogService;
+use crate::grpc::queues::QueuesService;
 use crate::grpc::security::SecurityService;
 use crate::grpc::status::to_status;
 use crate::grpc::transactions::TransactionsService;
@@ -21,6 +22,7 @@ use dlog_memory::{ELEMENT_BYTES, RESERVATION_BYTES_MAX, Reservation, heavy};
 use dlog_node::api::cluster::metadata::{self, Metadata};
 use dlog_node::api::diagnostics::Diagnostics;
 use dlog_node::api::groups::GroupApi;
+use dlog_node::api::queues::QueueApi;
 use dlog_node::api::transactions::service::TransactionApi;
 use dlog_node::api::{NodeContext, copy, kv, offsets};
 use dlog_node::auth::Caller;
@@ -32,6 +34,7 @@ use dlog_protocol::v1::groups_server::GroupsServer;
 use dlog_protocol::v1::ids_server::IdsServer;
 use dlog_protocol::v1::kv_server::SERVICE_NAME as KV;
 use dlog_protocol::v1::members_server::{MembersServer, SERVICE_NAME as MEMBERS};
+use dlog_protocol::v1::queues_server::SERVICE_NAME as QUEUES;
 use dlog_protocol::v1::security_server::SecurityServer;
 use dlog_protocol::v1::transactions_server::TransactionsServer;
 use http_body_util::StreamBody;
@@ -59,6 +62,7 @@ pub(crate) struct Services {
     members: MembersServer<GroupsService>,
     transactions: TransactionsServer<TransactionsService>,
     ids: IdsServer<IdsService>,
+    queues: Arc<QueueApi>,
     security: SecurityServer<SecurityService>,
 }
 
@@ -83,6 +87,7 @@ impl Services {
             cluster: services::cluster_server(ClusterService::new(context(), metadata, diagnostics)),
             groups: services::groups_server(GroupsService(groups.clone())),
             members: services::members_server(GroupsService(groups.clone())),
+            queues: QueueApi::new(groups.clone()),
             transactions: services::transactions_server(TransactionsService(TransactionApi::new(groups))),
             ids: services::ids_server(IdsService(context())),
             security: services::security_server(SecurityService::new(context())),
@@ -137,6 +142,12 @@ impl Services {
         if method == "Consume" {
             return consume::start(&self.log, caller, &head.headers, decode(message)?);
         }
+        if method == "Take" {
+            // The jobs are locked, so their answer must not fail for want of memory.
+            let taken = self.queues.take_jobs(&caller, decode(message)?).await;
+            let (jobs, memory) = taken.map_err(|error| self.status(error))?;
+            return Ok(Unary::of(&jobs).send(self.context(), memory));
+        }
         let is_heavy = heavy::is_heavy(decoded + self.described_partitions(method, &message) * ELEMENT_BYTES);
         heavy::run_if(is_heavy, async move { self.unary(&caller, &head, message, memory).await }).await
     }
@@ -183,6 +194,7 @@ impl Services {
         let request = |message| Request::from_parts(head.clone(), StreamBody::new(frames(message)));
         let Ok(response) = match (service_of(head.uri.path()), method_of(head)) {
             (<AdminServer<AdminService> as NamedService>::NAME, _) => self.admin.clone().call(request(message)),
+            (QUEUES, _) => services::queues_server(QueuesService(Arc::clone(&self.queues))).call(request(message)),
             (MEMBERS, _) => self.members.clone().call(request(message)),
             (<GroupsServer<GroupsService> as NamedService>::NAME, _) => self.groups.clone().call(request(message)),
             (<TransactionsServer<TransactionsService> as NamedService>::NAME, _) => {

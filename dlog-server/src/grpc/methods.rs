@@ -39,6 +39,7 @@ pub(crate) fn entry(path: &str) -> Option<Entry> {
         ("dlog.v1.Transactions", "Init" | "AddPositions" | "End" | "List" | "Describe" | "Abort") => Entry::Login,
         ("dlog.v1.Kv", "Get" | "List" | "AppendIf") => Entry::Login,
         ("dlog.v1.Copies", "Copy" | "NoteCopies" | "DescribeCopies") => Entry::Login,
+        ("dlog.v1.Queues", "Configure" | "Describe" | "Take" | "Settle" | "ListLocal") => Entry::Login,
         ("dlog.v1.Ids", "Next") => Entry::KnownLogin,
         ("dlog.v1.Security", "WhoAmI") => Entry::Login,
         ("dlog.v1.Security", "DescribeAccess" | "Audit") => Entry::Role(Permission::ADMIN),
@@ -76,7 +77,7 @@ pub fn service_of(path: &str) -> &str {
 }
 
 /// The names under which the services report their health.
-pub const SERVICES: [&str; 10] = [
+pub const SERVICES: [&str; 11] = [
     v1::log_server::SERVICE_NAME,
     v1::admin_server::SERVICE_NAME,
     v1::cluster_server::SERVICE_NAME,
@@ -86,6 +87,7 @@ pub const SERVICES: [&str; 10] = [
     v1::ids_server::SERVICE_NAME,
     v1::kv_server::SERVICE_NAME,
     v1::copies_server::SERVICE_NAME,
+    v1::queues_server::SERVICE_NAME,
     v1::security_server::SERVICE_NAME,
 ];
 
@@ -96,7 +98,19 @@ mod tests {
     #[test]
     fn paths_name_a_service() {
         assert_eq!(service_of("/dlog.v1.Log/Produce"), "dlog.v1.Log");
-        let names = ["Log", "Admin", "Cluster", "Groups", "Members", "Transactions", "Ids", "Kv", "Copies", "Security"];
+        let names = [
+            "Log",
+            "Admin",
+            "Cluster",
+            "Groups",
+            "Members",
+            "Transactions",
+            "Ids",
+            "Kv",
+            "Copies",
+            "Queues",
+            "Security",
+        ];
         assert_eq!(SERVICES.map(String::from), names.map(|name| format!("dlog.v1.{name}")));
         for odd in ["", "/", "dlog.v1.Log/Produce", "/dlog.v1.Log", "//"] {
             assert!(!SERVICES.contains(&service_of(odd)), "{odd:?}");

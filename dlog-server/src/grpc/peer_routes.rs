@@ -3,6 +3,7 @@
 use super::methods::service_of;
 use crate::grpc::groups::GroupsService;
 use crate::grpc::peer::PeerService;
+use crate::grpc::queues::QueuesService;
 use crate::grpc::status::refuse;
 use crate::grpc::transactions::TransactionsService;
 use crate::net::incoming::ConnectionInfo;
@@ -12,7 +13,7 @@ use dlog_node::api::transactions::service::TransactionApi;
 use dlog_node::auth::Caller;
 use dlog_protocol::services;
 use dlog_protocol::v1::peer_server::PeerServer;
-use dlog_protocol::v1::{groups_server, members_server, transactions_server};
+use dlog_protocol::v1::{groups_server, members_server, queue_peer_server, queues_server, transactions_server};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -43,6 +44,12 @@ impl PeerRoutes {
             transactions_server::SERVICE_NAME => self.api.groups().map(|groups| {
                 services::transactions_server(TransactionsService(TransactionApi::new(groups))).call(request)
             }),
+            queues_server::SERVICE_NAME => {
+                self.api.queues().map(|queues| services::queues_server(QueuesService(queues)).call(request))
+            }
+            queue_peer_server::SERVICE_NAME => {
+                self.api.queues().map(|queues| services::queue_peer_server(QueuesService(queues)).call(request))
+            }
             _ => return self.peer.call(request),
         };
         forwarded.unwrap_or_else(|error| refuse(&error))

@@ -108,7 +108,7 @@ fn table(id_of_a: u64) -> Vec<(&'static str, Vec<Right>, Vec<u8>)> {
         row!("Security/DescribeAccess", [ADMIN]),
         row!("Security/ChangeAccess", [ADMIN]),
         row!("Security/Audit", [ADMIN]),
-    ].into_iter().chain(of_copies()).collect()
+    ].into_iter().chain(of_copies()).chain(of_queues()).collect()
 }
 
 #[rustfmt::skip]
@@ -122,6 +122,19 @@ fn of_copies() -> Vec<(&'static str, Vec<Right>, Vec<u8>)> {
         row!("Copies/DescribeCopies", []),
         row!("Groups/CommitCopied", [group(Read), topic(Read)], CommitPositionsRequest { group: "g", positions: [position] }),
         row!("Groups/DescribeCopied", [group(Describe)], DescribeGroupRequest { group: "g" }),
+    ]
+}
+
+#[rustfmt::skip]
+fn of_queues() -> Vec<(&'static str, Vec<Right>, Vec<u8>)> {
+    let a = || ["a".to_owned()];
+    let reads = [group(Read), topic(Read)];
+    vec![
+        row!("Queues/Configure", reads, ConfigureQueueRequest { queue: "q", topics: a() }),
+        row!("Queues/Describe", [group(Describe)], DescribeQueueRequest { queue: "q" }),
+        row!("Queues/Take", reads, TakeRequest { queue: "q", topics: a(), count: 1u32 }),
+        row!("Queues/Settle", [group(Read)], SettleRequest { queue: "q" }),
+        row!("Queues/ListLocal", []),
     ]
 }
 
@@ -173,7 +186,7 @@ async fn call(
 #[test]
 fn the_table_has_every_published_method() {
     let files = prost_types::FileDescriptorSet::decode(FILE_DESCRIPTOR_SET).expect("descriptors").file;
-    let services = files.iter().flat_map(|file| &file.service).filter(|service| service.name() != "Peer");
+    let services = files.iter().flat_map(|file| &file.service).filter(|service| !service.name().ends_with("Peer"));
     let published = services
         .flat_map(|service| service.method.iter().map(|method| format!("{}/{}", service.name(), method.name())));
     assert_eq!(BTreeSet::from_iter(published), table(0).iter().map(|row| row.0.to_owned()).collect());

@@ -31,9 +31,8 @@ pub async fn answer(broker: &Broker, request: AlterConfigsRequest) -> AlterConfi
 async fn replace(broker: &Broker, resource: &AlterConfigsResource, validate_only: bool) -> Result<(), KafkaError> {
     if resource.resource_type == configs::GROUP {
         let mut settings = Vec::from_iter(resource.configs.iter().map(|it| (it.name.as_str(), it.value.as_deref())));
-        if settings.is_empty() {
-            settings.push((group_configs::SESSION, None));
-        }
+        let others = Vec::from_iter(group_configs::names().filter(|name| settings.iter().all(|(set, _)| set != name)));
+        settings.extend(others.into_iter().map(|name| (name, None)));
         return group_configs::alter(broker, &resource.resource_name, &settings, validate_only).await;
     }
     let mut alteration = Alteration::begin(broker, resource.resource_type, &resource.resource_name)?;

@@ -3,6 +3,7 @@
 use super::apis::APIS;
 use super::{Broker, request};
 use dlog_node::api::transactions::is_enabled;
+use dlog_replication::level::LEVEL_OF_QUEUES;
 use dlog_replication::{LEVEL, LEVEL_BEFORE};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey};
@@ -14,20 +15,23 @@ const CLIENT_MAX: usize = 100;
 const FEATURE: &str = "dlog.level";
 /// This feature lets clients use the new protocol of transactions (KIP-890).
 const TRANSACTIONS: (&str, i16) = ("transaction.version", 2);
+/// This one tells Kafka's tools that there are share groups.
+const QUEUES: (&str, i16) = ("share.version", 1);
 
 /// All supported requests and feature levels. Once the node runs, also the cluster's levels.
 pub fn all(broker: Option<&Broker>) -> ApiVersionsResponse {
     let supported = |name: &'static str, min, max| {
         SupportedFeatureKey::default().with_name(name.into()).with_min_version(min).with_max_version(max)
     };
-    let (transactions, version) = TRANSACTIONS;
-    let supported = [supported(FEATURE, LEVEL_BEFORE as i16, LEVEL as i16), supported(transactions, version, version)];
+    let [transactions, queues] = [TRANSACTIONS, QUEUES].map(|(name, version)| supported(name, version, version));
+    let supported = [supported(FEATURE, LEVEL_BEFORE as i16, LEVEL as i16), transactions, queues];
     let answer = ApiVersionsResponse::default().with_api_keys(versions(|_| true));
     let answer = answer.with_supported_features(supported.into());
     let Some(context) = broker.map(Broker::context) else { return answer };
     // Kafka's clients take only levels above 0.
     let level @ 1.. = context.catalogue().level() as i16 else { return answer };
     let levels = [(FEATURE, level)].into_iter().chain(is_enabled(context).then_some(TRANSACTIONS));
+    let levels = levels.chain((level >= LEVEL_OF_QUEUES as i16).then_some(QUEUES));
     let finalized = levels.map(|(name, level)| {
         let feature = FinalizedFeatureKey::default().with_name(name.into());
         feature.with_min_version_level(level).with_max_version_level(level)
@@ -49,7 +53,7 @@ fn versions(which: impl Fn(ApiKey) -> bool) -> Vec<ApiVersion> {
         ApiVersion::default()
             .with_api_key(api.key as i16)
             .with_min_version(api.announced_from)
-            .with_max_version(*api.versions.end())
+            .with_max_version(api.newest())
     });
     listed.collect()
 }

@@ -1,5 +1,6 @@
 //! The supported requests, their versions and their fields.
 
+use super::queues::apis as queues;
 use super::shape::Kind::{Blob, Fixed, List, Maybe, Numbers, Struct, Tagged, Text, Texts};
 use super::shape::{Field, always, between, since, until};
 use kafka_protocol::messages::ApiKey;
@@ -17,6 +18,13 @@ pub struct Api {
     pub fields: &'static [Field],
     /// Tagged fields with numbers below this are refused, unless `fields` has them.
     pub brokers_tags: u32,
+}
+
+impl Api {
+    /// The highest version that ApiVersions lists.
+    pub fn newest(&self) -> i16 {
+        super::newer_versions::of(self.key).unwrap_or(*self.versions.end())
+    }
 }
 
 /// All supported requests. Never remove a version: librdkafka before 2.11.1 tests for single
@@ -467,6 +475,13 @@ pub const APIS: &[Api] = &[
         fields: &[always(Texts), always(Numbers(8)), since(1, Fixed(8))],
         brokers_tags: 0,
     },
+    queues::HEARTBEAT,
+    queues::DESCRIBE,
+    queues::FETCH,
+    queues::ACKNOWLEDGE,
+    queues::DESCRIBE_OFFSETS,
+    queues::ALTER_OFFSETS,
+    queues::DELETE_OFFSETS,
 ];
 
 /// The fields of an ACL, and of a filter for ACLs.

@@ -48,6 +48,7 @@ pub(super) struct Session {
     pub(super) redirects: super::fetch::Redirects,
     pub(super) fetch: Option<Box<super::fetch::FetchSession>>,
     pub(super) order: order::Order,
+    pub(super) shares: super::queues::sessions::Opened,
 }
 
 /// A connection that speaks Kafka's protocol.
@@ -266,6 +267,14 @@ impl Connection {
                 answer = dispatch::answer(&broker, &mut self.session, address, request) => answer,
                 () = gone(&self.stream) => Err(Fault::Gone(io::ErrorKind::UnexpectedEof.into())),
                 () = broker.budget.needed_by_others() => Err(Fault::Later("other requests need the memory")),
+            };
+        }
+        if request.key() == ApiKey::ShareFetch {
+            // Jobs that were locked for a client that is gone would use up a delivery.
+            return tokio::select! {
+                biased;
+                answer = Box::pin(dispatch::answer(&broker, &mut self.session, address, request)) => answer,
+                () = gone(&self.stream) => Err(Fault::Gone(io::ErrorKind::UnexpectedEof.into())),
             };
         }
         let (is_heavy, mut session) = (dispatch::is_heavy(&broker, &request), std::mem::take(&mut self.session));

@@ -20,7 +20,7 @@ pub async fn answer(broker: &Broker, request: DescribeConfigsRequest, version: i
     metadata::catch_up_if_missing(broker, topics.map(|resource| resource.resource_name.as_str())).await;
     let mut results = Vec::with_capacity(request.resources.len());
     for resource in request.resources {
-        let described = describe(broker, &resource);
+        let described = describe(broker, &resource).await;
         let result = DescribeConfigsResult::default().with_resource_type(resource.resource_type);
         let result = result.with_resource_name(resource.resource_name);
         results.push(match described {
@@ -44,7 +44,10 @@ pub async fn answer(broker: &Broker, request: DescribeConfigsRequest, version: i
     DescribeConfigsResponse::default().with_results(results)
 }
 
-fn describe(broker: &Broker, resource: &DescribeConfigsResource) -> Result<Vec<Config>, (ResponseError, &'static str)> {
+async fn describe(
+    broker: &Broker,
+    resource: &DescribeConfigsResource,
+) -> Result<Vec<Config>, (ResponseError, &'static str)> {
     let permission = match resource.resource_type {
         configs::TOPIC => Permission::topic(Operation::DescribeConfigs, &resource.resource_name),
         configs::GROUP => Permission::group(Operation::DescribeConfigs, &resource.resource_name),
@@ -64,7 +67,10 @@ fn describe(broker: &Broker, resource: &DescribeConfigsResource) -> Result<Vec<C
             }
             Ok(all)
         }
-        configs::GROUP => Ok(group_configs::describe(broker, &resource.resource_name)),
+        configs::GROUP => {
+            let late = (ResponseError::RequestTimedOut, "the group's coordinator didn't answer");
+            group_configs::describe(broker, &resource.resource_name).await.ok_or(late)
+        }
         // An empty name means the settings for all nodes together. dlog has none.
         configs::NODE if resource.resource_name.is_empty() => Ok(Vec::new()),
         configs::NODE if resource.resource_name.as_str() == broker.context().node_id().0.to_string() => {

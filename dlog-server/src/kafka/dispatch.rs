@@ -31,6 +31,8 @@ pub fn only_reads(key: ApiKey) -> bool {
             | ApiKey::ListGroups
             | ApiKey::DescribeGroups
             | ApiKey::ConsumerGroupDescribe
+            | ApiKey::ShareGroupDescribe
+            | ApiKey::DescribeShareGroupOffsets
             | ApiKey::ListTransactions
             | ApiKey::DescribeTransactions
             | ApiKey::DescribeProducers

@@ -1,21 +1,40 @@
-//! The settings of a consumer group, which Kafka's requests treat like those of a topic. There is one.
+//! The settings of a group, which Kafka's requests treat like those of a topic: the session timeout
+//! of a shared group, and all of a queue's.
 
-use super::Broker;
 use super::alteration::to_kafka;
 use super::configs::{Config, Kind, Source, invalid};
 use super::errors::KafkaError;
+use super::{Broker, queues};
+use dlog_core::error::ErrorCode;
+use dlog_core::queue::settings::{self, Settings};
 use dlog_groups::request::NAME_BYTES_MAX;
 use dlog_node::api::admin::group_session;
 use dlog_node::auth::{Operation, Permission};
+use dlog_protocol::v1::{ConfigureQueueRequest, DescribeQueueRequest, QueueMode};
 use kafka_protocol::ResponseError;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-pub const SESSION: &str = "consumer.session.timeout.ms";
+const SESSION: &str = "consumer.session.timeout.ms";
 
-pub fn describe(broker: &Broker, group: &str) -> Vec<Config> {
+/// The names of all settings.
+pub fn names() -> impl Iterator<Item = &'static str> {
+    settings::ALL.iter().map(|(name, _)| *name).chain([SESSION])
+}
+
+/// Whether an error only says that the name has no queue.
+fn is_no_queue(code: ErrorCode) -> bool {
+    matches!(
+        code,
+        ErrorCode::UnknownGroup | ErrorCode::GroupInUse | ErrorCode::Unsupported | ErrorCode::InvalidArgument
+    )
+}
+
+/// `None` if the group's coordinator doesn't answer.
+pub async fn describe(broker: &Broker, group: &str) -> Option<Vec<Config>> {
     let context = broker.context();
     let default = context.config().kafka_members.session_timeout.as_millis().to_string();
-    vec![Config {
+    let session = Config {
         name: SESSION,
         value: group_session::of(context, group).as_millis().to_string(),
         source: if context.catalogue().group_session(group).is_some() { Source::Group } else { Source::Default },
@@ -23,14 +42,34 @@ pub fn describe(broker: &Broker, group: &str) -> Vec<Config> {
         fixed: false,
         default: Some(("group.consumer.session.timeout.ms", default)),
         documentation: None,
-    }]
+    };
+    let own =
+        match broker.queues.describe_all(DescribeQueueRequest { queue: group.to_owned(), definition_only: true }).await
+        {
+            Err(error) if is_no_queue(error.code) => Default::default(),
+            described => described.ok()?.definition?.settings,
+        };
+    let of_queue = settings::ALL.iter().map(|(name, default)| Config {
+        name,
+        value: own.get(*name).map_or(*default, String::as_str).to_owned(),
+        source: if own.contains_key(*name) { Source::Group } else { Source::Default },
+        kind: match *default {
+            "true" => Kind::Boolean,
+            number if number.parse::<i32>().is_ok() => Kind::Int,
+            _ => Kind::Text,
+        },
+        fixed: false,
+        default: None,
+        documentation: None,
+    });
+    Some([session].into_iter().chain(of_queue).collect())
 }
 
 /// Sets each setting that has a value, and restores the default of the others.
 pub async fn alter(
     broker: &Broker,
     group: &str,
-    settings: &[(&str, Option<&str>)],
+    all: &[(&str, Option<&str>)],
     validate_only: bool,
 ) -> Result<(), KafkaError> {
     broker.may(Permission::group(Operation::AlterConfigs, group))?;
@@ -39,16 +78,63 @@ pub async fn alter(
         return refused(format!("a group's name has 1 to {NAME_BYTES_MAX} bytes"));
     }
     // As in Kafka, an unknown setting may be deleted.
-    if let Some((name, _)) = settings.iter().find(|(name, value)| *name != SESSION && value.is_some()) {
-        return Err(invalid(format!("there is no group setting {name:.80}; the only one is {SESSION}")));
+    if let Some((name, _)) = all.iter().find(|(name, value)| value.is_some() && names().all(|known| known != *name)) {
+        return Err(invalid(format!("there is no group setting {name:.80}; there are {SESSION} and those of queues")));
     }
-    let mut values = settings.iter().filter(|(name, _)| *name == SESSION);
-    let Some((_, value)) = values.next() else { return Ok(()) };
-    if values.next().is_some() {
-        return refused(format!("{SESSION} is given twice"));
+    let mut seen = BTreeSet::new();
+    if let Some((name, _)) = all.iter().find(|(name, _)| !seen.insert(*name)) {
+        return refused(format!("{name:.80} is given twice"));
     }
-    let millis = value.map(|value| value.trim().parse()).transpose();
-    let timeout = millis.map_err(|_| invalid(format!("{SESSION} must be a number")))?.map(Duration::from_millis);
-    let set = group_session::set(broker.context(), &broker.caller, group, timeout, validate_only);
-    set.await.map_err(|error| to_kafka(broker, error))
+    let session = all
+        .iter()
+        .find(|(name, _)| *name == SESSION)
+        .map(|(_, value)| value.map(|value| value.trim().parse()).transpose());
+    let session = session.transpose().map_err(|_| invalid(format!("{SESSION} must be a number")))?;
+    let set_session = async |validate_only| {
+        let Some(millis) = session else { return Ok(()) };
+        let set = group_session::set(
+            broker.context(),
+            &broker.caller,
+            group,
+            millis.map(Duration::from_millis),
+            validate_only,
+        );
+        set.await.map_err(|error| to_kafka(broker, error))
+    };
+    // The two are stored apart, so a wrong timeout is found before the queue changes.
+    set_session(true).await?;
+    alter_queue(broker, group, all, validate_only).await?;
+    set_session(validate_only).await
+}
+
+/// Setting a value makes the queue.
+async fn alter_queue(
+    broker: &Broker,
+    queue: &str,
+    all: &[(&str, Option<&str>)],
+    dry_run: bool,
+) -> Result<(), KafkaError> {
+    let mut change = ConfigureQueueRequest { dry_run, ..queues::change(queue) };
+    for (name, value) in all.iter().filter(|(name, _)| settings::is_known(name)) {
+        match value {
+            Some(value) => _ = change.settings.insert((*name).to_owned(), (*value).to_owned()),
+            None => change.defaults.push((*name).to_owned()),
+        }
+    }
+    Settings::parse(&change.settings).map_err(invalid)?;
+    let only_deletes = change.settings.is_empty();
+    if only_deletes && change.defaults.is_empty() {
+        return Ok(());
+    }
+    if only_deletes {
+        change.set_mode(QueueMode::Alter);
+    }
+    match broker.queues.apply(&broker.caller, change).await {
+        Err(error) if only_deletes && is_no_queue(error.code) => Ok(()),
+        Err(error) if matches!(error.code, ErrorCode::GroupInUse | ErrorCode::UnknownTopic) => {
+            Err(invalid(error.message))
+        }
+        Err(error) if error.is_retryable() => Err((ResponseError::RequestTimedOut.code(), error.message)),
+        applied => applied.map(drop).map_err(|error| to_kafka(broker, error)),
+    }
 }

@@ -28,7 +28,8 @@ fn check_permission(broker: &Broker, key: ApiKey, group: &str) -> Result<(), Res
         ApiKey::FindCoordinator | ApiKey::DescribeGroups | ApiKey::ConsumerGroupDescribe | ApiKey::OffsetFetch => {
             Operation::Describe
         }
-        ApiKey::DeleteGroups | ApiKey::OffsetDelete => Operation::Delete,
+        ApiKey::ShareGroupDescribe => Operation::Describe,
+        ApiKey::DeleteGroups | ApiKey::OffsetDelete | ApiKey::DeleteShareGroupOffsets => Operation::Delete,
         _ => Operation::Read,
     };
     broker.may(Permission::group(operation, group)).map_err(|_| ResponseError::GroupAuthorizationFailed)?;
@@ -40,7 +41,7 @@ fn check_permission(broker: &Broker, key: ApiKey, group: &str) -> Result<(), Res
 ///
 /// # Errors
 /// Kafka's error code.
-async fn ask(
+pub(super) async fn ask(
     broker: &Broker,
     key: ApiKey,
     group: &str,
@@ -96,7 +97,7 @@ fn offsets_bytes(offsets: &[(Partition, CommittedOffset)]) -> usize {
 
 /// The error for a client whose coordinator isn't here. It makes the client search for the
 /// coordinator again.
-fn not_here(error: &ErrorDetail) -> ResponseError {
+pub(super) fn not_here(error: &ErrorDetail) -> ResponseError {
     match error.code {
         ErrorCode::Unsupported => ResponseError::UnsupportedVersion,
         // `CoordinatorLoadInProgress` would end members of aiokafka whose heartbeat gets it.
@@ -116,7 +117,7 @@ fn refusal_of_join(broker: &Broker, group: &str, error: &GroupError) -> Response
 }
 
 /// Kafka's error code for a coordinator's refusal.
-fn number(error: &GroupError) -> ResponseError {
+pub(super) fn number(error: &GroupError) -> ResponseError {
     match error {
         GroupError::InvalidName => ResponseError::InvalidGroupId,
         GroupError::UnknownGroup => ResponseError::GroupIdNotFound,
@@ -134,6 +135,10 @@ fn number(error: &GroupError) -> ResponseError {
         GroupError::Full => ResponseError::GroupMaxSizeReached,
         GroupError::HasMembers | GroupError::InTransaction => ResponseError::NonEmptyGroup,
         GroupError::Subscribed => ResponseError::GroupSubscribedToTopic,
+        GroupError::Queue | GroupError::NotAQueue | GroupError::QueueExists => ResponseError::GroupIdNotFound,
+        GroupError::HasLocks(_) => ResponseError::NonEmptyGroup,
+        GroupError::Crowded => ResponseError::GroupMaxSizeReached,
+        GroupError::Setting(_) => ResponseError::InvalidRequest,
         GroupError::Metadata => ResponseError::OffsetMetadataTooLarge,
         GroupError::Transaction(error) => transactions::number(error),
     }

@@ -3,17 +3,19 @@
 use super::connection::Session;
 use super::groups::membership::{self, Client};
 use super::groups::{self, commits, committed_offsets, find_coordinator, shared_describe, shared_heartbeat};
+use super::queues::{self, fetch as share_fetch};
 use super::repeats::Distinct;
-use super::request::{EncodedResponse, Fault, Request};
+use super::request::{EncodedResponse, Fault, Request, encoding_failed};
 use super::transactions::{Call, listing, steps};
 use super::{
     Broker, acls, alter_configs, api_versions, create_partitions, create_topics, delete_records, delete_topics,
     describe_cluster, describe_configs, describe_log_dirs, describe_producers, describe_quorum,
     describe_topic_partitions, elect_leaders, fetch, incremental_alter_configs, leader_epochs, list_offsets, metadata,
-    passwords, produce, quotas, reassignments,
+    newer_versions, passwords, produce, quotas, reassignments,
 };
 use dlog_memory::Reservation;
 use kafka_protocol::messages::ApiKey;
+use kafka_protocol::protocol::Encodable;
 use std::net::IpAddr;
 
 /// Decodes a request, with `distinct` without repeated names, and encodes the expression's result.
@@ -81,7 +83,48 @@ pub async fn handle(
         ApiKey::AlterClientQuotas => reply!(request, it => quotas::alter(broker, it).await),
         ApiKey::DescribeUserScramCredentials => reply!(request, it => passwords::describe(broker, &it)),
         ApiKey::AlterUserScramCredentials => reply!(request, it => passwords::alter(broker, it).await),
+        ApiKey::ShareFetch => {
+            let is_renewal = request.added().is_some_and(|added| added.is_renewal);
+            reply!(request, it => share_fetch::fetch(broker, &mut session.shares, it, is_renewal, memory).await)
+        }
         _ => handle_group(broker, address, request).await,
+    }
+}
+
+/// The other requests about queues.
+async fn handle_queue(
+    broker: &Broker,
+    address: Option<IpAddr>,
+    mut request: Request,
+) -> Result<Option<EncodedResponse>, Fault> {
+    let added = request.added();
+    match request.key() {
+        ApiKey::ShareGroupHeartbeat => {
+            let name = &request.client_id().unwrap_or_default().to_owned();
+            reply!(request, it => queues::heartbeat::answer(broker, Client { name, address }, it).await)
+        }
+        ApiKey::ShareAcknowledge => {
+            let is_renewal = added.is_some_and(|added| added.is_renewal);
+            let (answer, lock_ms) = share_fetch::acknowledge(broker, request.decode()?, is_renewal).await;
+            if added.is_none() {
+                return request.answer(&answer).map(Some);
+            }
+            let mut older = Vec::new();
+            answer.encode(&mut older, request.version()).map_err(|error| encoding_failed(&error))?;
+            let mut bytes = request.begin_answer()?;
+            newer_versions::acknowledged(&older, lock_ms, &mut bytes);
+            EncodedResponse::whole(bytes).map(Some)
+        }
+        ApiKey::DescribeShareGroupOffsets => {
+            let mut bytes = request.begin_answer()?;
+            queues::offsets::describe(broker, request.decode().map(Distinct::distinct)?, added.is_some(), &mut bytes)
+                .await;
+            EncodedResponse::whole(bytes).map(Some)
+        }
+        ApiKey::ShareGroupDescribe => reply!(request, it.distinct => queues::admin::describe(broker, it).await),
+        ApiKey::AlterShareGroupOffsets => reply!(request, it => queues::offsets::alter(broker, it).await),
+        ApiKey::DeleteShareGroupOffsets => reply!(request, it => queues::offsets::delete(broker, it).await),
+        key => Err(Fault::Refused(format!("{key:?}, which dlog failed to answer; please report it"))),
     }
 }
 
@@ -91,8 +134,8 @@ async fn handle_group(
     address: Option<IpAddr>,
     mut request: Request,
 ) -> Result<Option<EncodedResponse>, Fault> {
-    let (key, version) = (request.key(), request.version());
-    match key {
+    let version = request.version();
+    match request.key() {
         ApiKey::JoinGroup => {
             let name = &request.client_id().unwrap_or_default().to_owned();
             reply!(request, it => membership::join(broker, Client { name, address }, it, version).await)
@@ -113,6 +156,6 @@ async fn handle_group(
         ApiKey::ListGroups => reply!(request, it => groups::listing::list(broker, it).await),
         ApiKey::DescribeGroups => reply!(request, it.distinct => groups::listing::describe(broker, it, version).await),
         ApiKey::DeleteGroups => reply!(request, it.distinct => groups::listing::delete(broker, it).await),
-        _ => Err(Fault::Refused(format!("{key:?}, which dlog failed to answer; please report it"))),
+        _ => handle_queue(broker, address, request).await,
     }
 }

@@ -3,9 +3,9 @@
 
 use kafka_protocol::messages::{
     AddPartitionsToTxnRequest, AlterPartitionReassignmentsRequest, ConsumerGroupDescribeRequest, DeleteGroupsRequest,
-    DescribeConfigsRequest, DescribeGroupsRequest, DescribeProducersRequest, DescribeTransactionsRequest,
-    ElectLeadersRequest, FetchRequest, ListOffsetsRequest, ListPartitionReassignmentsRequest, MetadataRequest,
-    OffsetFetchRequest,
+    DescribeConfigsRequest, DescribeGroupsRequest, DescribeProducersRequest, DescribeShareGroupOffsetsRequest,
+    DescribeTransactionsRequest, ElectLeadersRequest, FetchRequest, ListOffsetsRequest,
+    ListPartitionReassignmentsRequest, MetadataRequest, OffsetFetchRequest, ShareGroupDescribeRequest,
 };
 
 use std::collections::hash_map::Entry;
@@ -143,6 +143,20 @@ impl Distinct for DescribeGroupsRequest {
 impl Distinct for ConsumerGroupDescribeRequest {
     fn distinct(mut self) -> Self {
         keep_first(&mut self.group_ids, Clone::clone);
+        self
+    }
+}
+
+impl Distinct for ShareGroupDescribeRequest {
+    fn distinct(mut self) -> Self {
+        keep_first(&mut self.group_ids, Clone::clone);
+        self
+    }
+}
+
+impl Distinct for DescribeShareGroupOffsetsRequest {
+    fn distinct(mut self) -> Self {
+        merge(&mut self.groups, |group| group.group_id.clone(), |first, other| unite(&mut first.topics, other.topics));
         self
     }
 }

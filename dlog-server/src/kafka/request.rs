@@ -2,6 +2,7 @@
 //! answer.
 
 use super::apis::{self, Api};
+use super::newer_versions::{self, Added};
 use super::{dropped_versions, shape};
 use bytes::{BufMut, Bytes, BytesMut};
 use dlog_memory::{ELEMENT_BYTES, NoMemory, REQUEST_BYTES, RESERVATION_BYTES_MAX, TooSlow, heavy};
@@ -47,6 +48,8 @@ pub struct Request {
     version: i16,
     /// The version that the client has sent, if the request was translated to `version`.
     dropped_version: Option<i16>,
+    /// What the client has sent, if its version is newer than `version`.
+    added: Option<Added>,
     correlation: i32,
     client_id: StrBytes,
     /// The number of list elements and tagged fields.
@@ -93,7 +96,8 @@ impl Request {
         let correlation = i32::from_be_bytes([first[4], first[5], first[6], first[7]]);
         let api = apis::by_number(key).ok_or_else(|| Fault::Refused(unknown_api(key, version)))?;
         let dropped_version = Some(version).filter(|_| dropped_versions::is_translated(api.key, version));
-        if !api.versions.contains(&version) && dropped_version.is_none() {
+        let is_newer = newer_versions::of(api.key) == Some(version);
+        if !api.versions.contains(&version) && dropped_version.is_none() && !is_newer {
             return match api.key {
                 ApiKey::ApiVersions => Ok(Parsed::NewerVersions { correlation }),
                 _ => Err(Fault::Refused(unsupported_version(api, version))),
@@ -107,10 +111,16 @@ impl Request {
         let client_id =
             StrBytes::from_utf8(bytes.slice_ref(client_id)).map_err(|error| malformed(error.to_string()))?;
         let body = dropped_versions::request(api.key, version, bytes.slice_ref(body));
-        let version = version.max(*api.versions.start());
+        let (body, added) = match is_newer {
+            true => newer_versions::request(api.key, body)
+                .map(|(body, added)| (body, Some(added)))
+                .ok_or_else(|| malformed(shape::Malformed::Short.to_string()))?,
+            false => (body, None),
+        };
+        let version = version.clamp(*api.versions.start(), *api.versions.end());
         let elements = shape::check(api.fields, version, flexible, api.brokers_tags, elements_max, &body)
             .map_err(|error| malformed(error.to_string()))?;
-        Ok(Parsed::Known(Request { api, version, dropped_version, correlation, client_id, elements, body }))
+        Ok(Parsed::Known(Request { api, version, dropped_version, added, correlation, client_id, elements, body }))
     }
 
     /// The bytes of the body that aren't decoded yet.
@@ -142,6 +152,11 @@ impl Request {
 
     pub fn version(&self) -> i16 {
         self.version
+    }
+
+    /// `None` unless the client's version is newer than [`Request::version`].
+    pub fn added(&self) -> Option<Added> {
+        self.added
     }
 
     /// The client id, which the client chooses.
@@ -192,7 +207,7 @@ pub(super) fn client_id_of(bytes: &[u8]) -> Option<&str> {
 }
 
 fn unsupported_version(api: &Api, version: i16) -> String {
-    let (from, to) = (api.versions.start(), api.versions.end());
+    let (from, to) = (api.versions.start(), api.newest());
     let cure = match version < *from {
         true => "remove the setting that pins it to an old Kafka (such as api_version), or upgrade it",
         false => "let it negotiate versions, or set it to an older Kafka",
@@ -207,7 +222,7 @@ fn unknown_api(key: i16, version: i16) -> String {
     }
 }
 
-fn encoding_failed(error: &dyn std::fmt::Display) -> Fault {
+pub(super) fn encoding_failed(error: &dyn std::fmt::Display) -> Fault {
     Fault::Refused(format!("something that dlog failed to answer ({error}); please report it"))
 }
 

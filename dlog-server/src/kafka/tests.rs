@@ -104,6 +104,7 @@ mod memory;
 mod old_clients;
 mod overlap;
 mod permissions;
+mod queues;
 mod racks;
 mod refused_batches;
 mod sessions;

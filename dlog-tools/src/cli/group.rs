@@ -2,6 +2,8 @@
 
 mod seek;
 
+pub use seek::SeekArgs;
+
 use super::args::{Confirm, ShowArgs};
 use super::each::{self, each};
 use super::{ClientArgs, Output, confirm, runtime};
@@ -9,7 +11,7 @@ use crate::format::exit::Exit;
 use crate::format::out;
 use crate::format::show::{self, table};
 use anyhow::Context;
-use dlog_client::Client;
+use dlog_client::{Admin, Client};
 use dlog_core::TopicName;
 use dlog_core::text::{self, escape};
 
@@ -55,18 +57,41 @@ pub struct DeleteArgs {
     client: ClientArgs,
 }
 
-pub fn run(command: GroupCommand) -> anyhow::Result<Exit> {
-    match command {
-        GroupCommand::List(args) => runtime::run_until_interrupted(list(args)),
-        GroupCommand::Describe(args) => runtime::run_until_interrupted(describe(args)),
-        GroupCommand::Seek(args) => runtime::run_change("`dlog group describe GROUP`", seek::seek(args)),
-        GroupCommand::Delete(args) => delete(args),
+/// The groups that a command is about.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    Any,
+    Queue,
+}
+
+impl Kind {
+    fn word(self) -> &'static str {
+        if self == Kind::Queue { "queue" } else { "group" }
+    }
+
+    /// Keeps `dlog queue` from changing another kind of group, or making one.
+    async fn check(self, admin: &Admin, group: &str) -> Result<(), dlog_client::Error> {
+        if self == Kind::Queue { admin.queue_definition(group).await.map(drop) } else { Ok(()) }
     }
 }
 
-async fn list(args: ShowArgs) -> anyhow::Result<Exit> {
+pub fn run(command: GroupCommand) -> anyhow::Result<Exit> {
+    run_for(command, Kind::Any)
+}
+
+pub(super) fn run_for(command: GroupCommand, kind: Kind) -> anyhow::Result<Exit> {
+    match command {
+        GroupCommand::List(args) => runtime::run_until_interrupted(list(args, kind)),
+        GroupCommand::Describe(args) => runtime::run_until_interrupted(describe(args)),
+        GroupCommand::Seek(args) => runtime::run_change("`dlog group describe GROUP`", seek::seek(args, kind)),
+        GroupCommand::Delete(args) => delete(args, kind),
+    }
+}
+
+async fn list(args: ShowArgs, kind: Kind) -> anyhow::Result<Exit> {
     let client = args.client.connect().await?;
-    let groups = client.admin().list_groups().await.context("can't list the groups")?;
+    let mut groups = client.admin().list_groups().await.with_context(|| format!("can't list the {}s", kind.word()))?;
+    groups.retain(|group| kind == Kind::Any || group.kind == dlog_core::queue::KIND);
     if args.output.is_json() {
         out::json(&show::group::list_json(&groups))?;
     } else {
@@ -91,33 +116,39 @@ async fn describe(args: DescribeArgs) -> anyhow::Result<Exit> {
     Ok(exit)
 }
 
-fn delete(args: DeleteArgs) -> anyhow::Result<Exit> {
+fn delete(args: DeleteArgs, kind: Kind) -> anyhow::Result<Exit> {
     let topics: Vec<String> = args.topic.iter().map(|topic| topic.as_str().to_owned()).collect();
     if !args.confirm.yes {
         let named: String = topics.iter().map(|topic| text::flag("--topic", topic) + " ").collect();
-        let line = text::command("dlog group delete", &args.groups, &format!("{named}--yes"));
-        confirm::check_terminal("group delete", &line)?;
+        let command = format!("{} delete", kind.word());
+        let line = text::command(&format!("dlog {command}"), &args.groups, &format!("{named}--yes"));
+        confirm::check_terminal(&command, &line)?;
     }
     runtime::run_change("`dlog group list`", async {
         let client = args.client.connect().await?;
-        each(&args.groups, async |group| delete_one(&client, group, &topics, args.confirm).await).await
+        each(&args.groups, async |group| delete_one(&client, (kind, group), &topics, args.confirm).await).await
     })
 }
 
-async fn delete_one(client: &Client, group: &str, topics: &[String], confirm: Confirm) -> anyhow::Result<()> {
+async fn delete_one(
+    client: &Client,
+    (kind, group): (Kind, &str),
+    topics: &[String],
+    confirm: Confirm,
+) -> anyhow::Result<()> {
     let of = if topics.is_empty() { String::new() } else { format!(" of {}", topics.join(", ")) };
-    let shown = escape(group);
+    let word = kind.word();
+    let shown = format!("{word} {}", escape(group));
+    kind.check(&client.admin(), group).await.with_context(|| format!("can't delete {shown}"))?;
     if !confirm.yes {
-        out::note(format!(
-            "All committed offsets{of} in group {shown} will be deleted. Type the group's name to confirm:"
-        ));
-        confirm::typed(group, &format!("group {shown}")).await?;
+        out::note(format!("All committed offsets{of} in {shown} will be deleted. Type the {word}'s name to confirm:"));
+        confirm::typed(group, &shown).await?;
     }
     let deleted = client.admin().delete_group(group, topics.to_vec()).await;
-    let positions = deleted.with_context(|| format!("can't delete group {shown}"))?;
+    let positions = deleted.with_context(|| format!("can't delete {shown}"))?;
     out::note(match topics {
-        [] => format!("deleted group {shown} with {positions} committed offsets"),
-        _ => format!("deleted {positions} committed offsets{of} in group {shown}"),
+        [] => format!("deleted {shown} with {positions} committed offsets"),
+        _ => format!("deleted {positions} committed offsets{of} in {shown}"),
     });
     Ok(())
 }

@@ -16,7 +16,8 @@ pub enum Exit {
     OutcomeUnknown = 3,
     /// A table doesn't have the key.
     KeyNotFound = 4,
-    /// A write's condition doesn't hold, and nothing was written; or a mirror differs from its source.
+    /// A write's condition doesn't hold, and nothing was written; a job's lock had ended; or a
+    /// mirror differs from its source.
     ConditionFailed = 5,
     /// The cluster is unhealthy.
     Unhealthy = 10,

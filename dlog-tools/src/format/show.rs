@@ -12,6 +12,7 @@ pub mod kv;
 pub mod log;
 pub mod node;
 pub mod problem;
+pub mod queue;
 pub mod series;
 pub mod table;
 pub mod tier;

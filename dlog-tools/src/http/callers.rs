@@ -3,6 +3,7 @@
 use super::TIMEOUT;
 use super::authenticator::Identity;
 use super::ends::Watches;
+use super::queues::Queues;
 use super::shared::Shared;
 use bytes::Bytes;
 use dlog_client::{Client, ClientOptions, Error, Login, Producer, ProducerOptions};
@@ -22,13 +23,20 @@ pub struct HttpCaller {
     /// Responses about the cluster, by path and query.
     pub answers: Shared<(HeaderMap, Bytes)>,
     pub watches: Watches,
+    pub queues: Queues,
 }
 
 impl HttpCaller {
     pub fn new(client: Client) -> Arc<HttpCaller> {
         let options = ProducerOptions { timeout: TIMEOUT, create_missing: true, ..ProducerOptions::default() };
         let producer = client.producer(options).expect("the options are valid");
-        Arc::new(HttpCaller { client, producer, answers: Shared::default(), watches: Watches::default() })
+        Arc::new(HttpCaller {
+            client,
+            producer,
+            answers: Shared::default(),
+            watches: Watches::default(),
+            queues: Queues::default(),
+        })
     }
 }
 

@@ -6,7 +6,7 @@ use super::openapi::{self, Operation, operations};
 use super::problem::{Extension, Problem};
 use super::query::{Query, segment};
 use super::response::{HttpResponse, HttpResult};
-use super::{Gateway, cluster, ids, keys, read, recent, session, topics, write};
+use super::{Gateway, cluster, ids, keys, queues, read, recent, session, topics, write};
 use crate::format::units;
 use dlog_client::{Admin, Error, Outcome};
 use dlog_core::error::ErrorCode;
@@ -39,7 +39,8 @@ enum Kind {
     Overview,
     /// Changes the cluster.
     Change,
-    /// Appends records. It keeps the timeout itself, to report the result of each record.
+    /// Appends records, or takes or settles jobs. It keeps the timeout itself, to report what it
+    /// knows.
     Write,
 }
 
@@ -85,6 +86,14 @@ routes! {
     GET    "groups/{group}"                                    Read   cluster::group,     describe_group;
     GET    "group"                                             Read   cluster::group_by_query, describe_group_by_query;
     POST   "group/seek"                                        Change super::seek::seek,  seek_group;
+    GET    "queue"                                             Read   queues::describe_by_query, describe_queue_by_query;
+    GET    "queues/{queue}"                                    Read   queues::describe,   describe_queue;
+    PUT    "queues/{queue}"                                    Change queues::put,        put_queue;
+    POST   "queues/{queue}/take"                               Write  queues::take,       take_jobs;
+    POST   "queues/{queue}/accept"                             Write  queues::accept,     accept_jobs;
+    POST   "queues/{queue}/release"                            Write  queues::release,    release_jobs;
+    POST   "queues/{queue}/reject"                             Write  queues::reject,     reject_jobs;
+    POST   "queues/{queue}/renew"                              Write  queues::renew,      renew_jobs;
     GET    "partitions"                                        List   topics::partitions, list_all_partitions;
     POST   "producers"                                         Change write::producer,    create_producer;
     POST   "ids"                                               Read   ids::next,          create_ids;

@@ -138,12 +138,17 @@ fn settings(NewSettingsJson(config): NewSettingsJson) -> Result<BTreeMap<String,
 }
 
 async fn parsed<T: DeserializeOwned>(call: &mut Call) -> Result<T, Problem> {
+    parsed_within(call, 64 * 1024).await
+}
+
+/// The body of a call whose query is read.
+pub async fn parsed_within<T: DeserializeOwned>(call: &mut Call, bytes_max: usize) -> Result<T, Problem> {
     call.query.end()?;
     let body = call.body.whole().await?;
     let body = super::input::json_text(&body)?;
     // Parsed JSON takes many times the memory of its text.
-    if body.len() > 64 * 1024 || !body.trim_ascii_start().starts_with(b"{") {
-        return Err(Problem::invalid("the body must be a JSON object of at most 64 KiB"));
+    if body.len() > bytes_max || !body.trim_ascii_start().starts_with(b"{") {
+        return Err(Problem::invalid(format!("the body must be a JSON object of at most {} KiB", bytes_max / 1024)));
     }
     serde_json::from_slice(body).map_err(|error| Problem::invalid(error.to_string()))
 }

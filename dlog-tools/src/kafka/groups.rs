@@ -1,7 +1,7 @@
 //! The consumer groups of a Kafka cluster, and their committed offsets.
 
 use super::connection::Link;
-use super::{Error, Kafka, Metadata, address, check, text};
+use super::{Error, Kafka, Metadata, address, check, share_groups, text};
 use dlog_client::v1::GroupPosition;
 use futures_util::future::join_all;
 use kafka_protocol::ResponseError::{GroupIdNotFound, NotCoordinator};
@@ -18,7 +18,10 @@ const MANY_GROUPS_SINCE: i16 = 8;
 
 pub struct Group {
     pub has_members: bool,
+    /// For a share group, its start offsets.
     pub positions: Result<Vec<GroupPosition>, Error>,
+    /// The settings of a share group.
+    pub queue: Option<BTreeMap<String, String>>,
 }
 
 /// A group's error code, and its offsets with theirs.
@@ -69,7 +72,7 @@ impl Kafka {
         for name in named {
             if !groups.contains_key(*name) {
                 let positions = self.at_coordinator(&self.link(&metadata.answered_by), name, stable).await;
-                groups.insert((*name).to_owned(), Group { has_members: false, positions });
+                groups.insert((*name).to_owned(), Group { has_members: false, positions, queue: None });
             }
         }
         (groups, failures)
@@ -92,14 +95,19 @@ impl Kafka {
             let busy = with_members(&link, some).await?;
             for one in some {
                 let name = one.group_id.to_string();
+                let mut queue = None;
                 let positions = match fetched.remove(&name) {
-                    _ if one.protocol_type.as_str() == "share" => {
-                        Err(Error::Refused("it is a share group, and has no offsets to copy".into()))
-                    }
+                    _ if one.protocol_type.as_str() == "share" => match share_groups::settings(&link, &name).await {
+                        Ok(settings) => {
+                            queue = Some(settings);
+                            share_groups::starts(&link, &name).await
+                        }
+                        Err(error) => Err(error),
+                    },
                     Some(fetched) if !fetched.codes.contains(&NotCoordinator.code()) => fetched.result(),
                     _ => self.at_coordinator(&link, &name, stable).await,
                 };
-                groups.push((name.clone(), Group { has_members: busy.contains(&name), positions }));
+                groups.push((name.clone(), Group { has_members: busy.contains(&name), positions, queue }));
             }
         }
         Ok(groups)

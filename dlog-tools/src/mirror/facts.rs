@@ -132,6 +132,8 @@ pub struct Group {
     pub name: String,
     pub has_members_at_source: bool,
     pub source: Known<Vec<GroupPosition>>,
+    /// The source's settings, if it is a share group.
+    pub queue: Option<Config>,
     pub copy: Known<GroupCopy>,
     /// Why the last commit has failed.
     pub failure: Option<String>,
@@ -142,6 +144,8 @@ pub struct GroupCopy {
     pub has_members: bool,
     /// By topic and partition.
     pub positions: BTreeMap<(String, u32), Committed>,
+    /// Its settings, if the source has a share group and dlog a queue.
+    pub queue: Option<Config>,
 }
 
 #[derive(Clone, Debug, Default)]

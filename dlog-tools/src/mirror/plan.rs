@@ -75,6 +75,8 @@ pub enum Step {
     Commit {
         group: String,
         positions: Vec<GroupPosition>,
+        /// The settings with which the group first becomes a queue.
+        queue: Option<Config>,
     },
 }
 

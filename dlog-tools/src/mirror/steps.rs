@@ -7,7 +7,7 @@ use super::verdict::list;
 use super::{Mirror, together};
 use crate::format::exit::ExitError;
 use anyhow::ensure;
-use dlog_client::v1::{CommitPositionsRequest, CopyNote, GroupPosition};
+use dlog_client::v1::{CommitPositionsRequest, ConfigureQueueRequest, CopyNote, GroupPosition};
 use dlog_client::{ErrorCode, NewTopic, Offset, OffsetsQuery};
 use dlog_core::copy::{self, SOURCE};
 use std::time::Duration;
@@ -131,17 +131,41 @@ impl Mirror {
                     .trim(topic, &starts.iter().map(|(partition, start)| (*partition, Offset(*start))).collect())
                     .await?;
             }
-            Step::Commit { group, positions } => match self.commit(facts, group, positions).await {
-                // The next survey shows its members.
-                Err(error) if error.code() == ErrorCode::GroupInUse => {}
-                committed => committed?,
-            },
+            Step::Commit { group, positions, queue } => {
+                match self.commit(facts, group, positions, queue.as_ref()).await {
+                    // The next survey shows its members.
+                    Err(error) if error.code() == ErrorCode::GroupInUse => {}
+                    committed => committed?,
+                }
+            }
         }
         Ok(())
     }
 
-    async fn commit(&self, facts: &Facts, group: &str, positions: &[GroupPosition]) -> Result<(), dlog_client::Error> {
+    async fn commit(
+        &self,
+        facts: &Facts,
+        group: &str,
+        positions: &[GroupPosition],
+        queue: Option<&Config>,
+    ) -> Result<(), dlog_client::Error> {
         let admin = self.client.admin();
+        if let Some(settings) = queue.cloned() {
+            // It gains its topics with their offsets.
+            let queue = group.to_owned();
+            admin
+                .configure_queue(ConfigureQueueRequest {
+                    queue,
+                    settings,
+                    kafka_defaults: true,
+                    copied: true,
+                    ..Default::default()
+                })
+                .await?;
+        }
+        if positions.is_empty() {
+            return Ok(());
+        }
         if facts.now_ms.is_some() {
             let id_of = |at: &GroupPosition| Some((at.topic.clone(), facts.topic(&at.topic)?.copy.as_ref()?.id));
             let topic_ids = positions.iter().filter_map(id_of).collect();

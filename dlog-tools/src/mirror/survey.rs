@@ -119,6 +119,7 @@ pub(super) async fn source_groups(
         name,
         has_members_at_source: group.has_members,
         source: group.positions.map_err(|error| error.to_string()),
+        queue: group.queue,
         copy: Ok(GroupCopy::default()),
         failure: None,
     }));
@@ -252,7 +253,7 @@ impl Mirror {
             .all
             .retain(|group| group.source.as_ref().map_or(true, |all| all.iter().any(|at| copied.contains(&at.topic))));
         let describe = async |group: &mut Group| {
-            let described = self.describe_group(&group.name, facts.now_ms.is_some()).await;
+            let described = self.describe_group(group, facts.now_ms.is_some()).await;
             group.copy = described.map_err(|error| format!("{error:#}"));
         };
         together(groups.all.iter_mut().map(describe)).await;
@@ -260,7 +261,8 @@ impl Mirror {
         Ok(())
     }
 
-    async fn describe_group(&self, name: &str, keeps_notes: bool) -> anyhow::Result<GroupCopy> {
+    async fn describe_group(&self, group: &Group, keeps_notes: bool) -> anyhow::Result<GroupCopy> {
+        let name = group.name.as_str();
         anyhow::ensure!(!name.is_empty(), NAMELESS);
         let admin = self.client.admin();
         let described = match keeps_notes {
@@ -278,12 +280,19 @@ impl Mirror {
             Err(error) if error.code() == ErrorCode::UnknownGroup => Default::default(),
             described => described?,
         };
+        let queue = match group.queue.as_ref().map(|_| admin.queue_definition(name)) {
+            None => None,
+            Some(definition) => match definition.await {
+                Err(error) if matches!(error.code(), ErrorCode::UnknownGroup | ErrorCode::GroupInUse) => None,
+                definition => Some(definition?.settings),
+            },
+        };
         let committed = self.committed.lock().expect("no holder panics");
         let positions = positions.into_iter().filter_map(|(position, copied)| {
             let at = position?;
             let copied = copied.or_else(|| committed.get(&(name.to_owned(), at.topic.clone(), at.partition)).copied());
             Some(((at.topic, at.partition), Committed { offset: at.offset, metadata: at.metadata, copied }))
         });
-        Ok(GroupCopy { has_members, positions: positions.collect() })
+        Ok(GroupCopy { has_members, positions: positions.collect(), queue })
     }
 }

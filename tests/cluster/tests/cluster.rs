@@ -47,6 +47,7 @@ mod old_directories;
 mod places;
 mod produce_input;
 mod put_back;
+mod queues;
 mod quiet;
 mod removed_files;
 mod replicas;

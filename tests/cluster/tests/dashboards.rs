@@ -180,11 +180,12 @@ fn every_reason_of_health_is_explained() {
         "dlog-node/src/cluster/health_issues.rs",
         "dlog-node/src/cluster/health_issues/fullness.rs",
         "dlog-node/src/cluster/health_issues/tier.rs",
+        "dlog-node/src/cluster/queues.rs",
         "dlog-node/src/shard/disk_health.rs",
     ];
     for text in parts.chain(others.map(str::to_string)).map(|path| read(&path)) {
         let code = text.split("#[cfg(test)]").next().unwrap_or_default().to_string();
-        for before in ["Reason::new(\"", "code: \"", "INSECURE: &str = \""] {
+        for before in ["Reason::new(\"", "code: \"", "INSECURE: &str = \"", "Some((\""] {
             let found = code.match_indices(before).map(|(at, _)| &code[at + before.len()..]);
             codes.extend(found.filter_map(|rest| rest.split('"').next()).map(str::to_string));
         }

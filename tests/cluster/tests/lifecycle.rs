@@ -26,6 +26,7 @@ mod mirror;
 mod model;
 mod nodes;
 mod producers;
+mod queues;
 mod readers;
 mod replicas;
 mod settings;
@@ -75,6 +76,7 @@ const OPERATIONS: &[(&str, usize, Action)] = &[
     ("commit-decrypting", 1, encryption::read_in_a_group),
     ("commit-kafka", 3, groups::read_by_kafka),
     ("workers", 2, workers::finish_a_topic),
+    ("queue", 2, queues::finish_a_topic),
     ("table-write", 2, table::write),
     ("table-replica", 1, table::replace_a_replica),
     ("seek", 1, groups::seek),

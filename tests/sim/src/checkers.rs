@@ -6,6 +6,7 @@ pub mod bounds;
 pub mod catalogues;
 pub mod committed_offsets;
 pub mod compaction;
+pub mod jobs;
 pub mod leaders;
 pub mod linearizable;
 pub mod log_matching;

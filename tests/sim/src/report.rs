@@ -187,6 +187,10 @@ pub struct Counts {
     /// Partitions that members of groups were given, and their commits that had to be refused.
     pub grants: u64,
     pub fenced_commits: u64,
+    /// Jobs of a queue that were accepted, copied as dead letters, and settled after a lost lock.
+    pub jobs_accepted: u64,
+    pub dead_letters: u64,
+    pub locks_lost: u64,
     /// Transactions that coordinators have committed.
     pub commits: u64,
     /// Those that they have aborted on request, or for a new epoch.
@@ -273,6 +277,7 @@ impl fmt::Display for Report {
         write!(f, " states={} copies={} restored={} wiped={}", c.states_installed, c.copies, c.restored, c.wiped)?;
         write!(f, " offset_commits={} offset_fetches={}", c.offset_commits, c.offset_fetches)?;
         write!(f, " grants={} fenced_commits={}", c.grants, c.fenced_commits)?;
+        write!(f, " accepted={} dead_letters={} locks_lost={}", c.jobs_accepted, c.dead_letters, c.locks_lost)?;
         write!(f, " group_states={} forgotten={}", c.group_states_installed, c.group_states_forgotten)?;
         write!(f, " commits={} aborts={} timeouts={} fenced={}", c.commits, c.aborts, c.timeouts, c.fenced)?;
         write!(f, " faults={} repaired={} starts_held={}", c.faults, c.repaired, c.starts_held)?;

@@ -14,6 +14,7 @@ mod full_disks;
 mod full_topics;
 mod groups;
 mod half_broken;
+mod jobs;
 mod keepers;
 mod key_clients;
 mod key_indexes;
@@ -54,6 +55,7 @@ use crate::schedule::{MILLISECOND, Schedule};
 use crate::trace::Trace;
 use directory::Directory;
 use dlog_core::{LogId, Offset, ReplicaId, TopicId};
+use dlog_groups::queue::exchange::Burial;
 use dlog_storage::state_store::memory::MemoryStateStore;
 use dlog_storage::{LoseUnsynced, SimDisk, SimDiskOptions};
 use std::collections::BTreeSet;
@@ -128,6 +130,10 @@ pub enum Event {
     ResendGroup { client: usize, attempt: u64 },
     /// A member of a group goes on.
     Member { seat: usize },
+    /// A worker of a queue goes on.
+    Work { worker: usize },
+    /// A partition's leader copies dead jobs for the coordinator of this replica.
+    Bury { replica: ReplicaId, life: u64, burial: Box<Burial> },
     /// A transactional producer goes on.
     Transact { instance: usize, attempt: u64 },
     /// Somebody reads committed records.
@@ -187,6 +193,7 @@ pub struct World {
     /// The clients of consumer groups.
     pub(crate) groups: Vec<GroupClient>,
     pub(crate) members: members::Members,
+    pub(crate) jobs: jobs::Workers,
     pub(crate) transactions: transactions::Transactions,
     pub(crate) operators: Operators,
     /// Whether the first topics were asked for.
@@ -261,6 +268,7 @@ impl World {
             runs: Vec::new(),
             groups: Vec::new(),
             members: Default::default(),
+            jobs: jobs::Workers::default(),
             transactions: transactions::Transactions::default(),
             operators: Operators::default(),
             founded: false,
@@ -379,6 +387,8 @@ impl World {
             Event::Coordinate { node, life } => self.on_coordinate(node, life)?,
             Event::Group { client } => self.on_group(client),
             Event::Member { seat } => self.on_member(seat)?,
+            Event::Work { worker } => self.on_work(worker),
+            Event::Bury { replica, life, burial } => self.on_bury(replica, life, &burial),
             Event::ResendGroup { client, attempt } => self.on_resend_group(client, attempt),
             Event::Transact { instance, attempt } => self.on_transact(instance, attempt),
             Event::ReadCommitted => self.on_read_committed()?,

@@ -11,7 +11,7 @@ use dlog_core::{PartitionIndex, TopicId, TopicName};
 use dlog_groups::committed_offsets::mark_of;
 use dlog_groups::coordinator::outside;
 use dlog_groups::request::{Commit, CommittedOffset, METADATA_BYTES_MAX, Membership, Partition};
-use dlog_groups::{Answer, GroupError, Request};
+use dlog_groups::{Answer, GroupError, Request, queue};
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{self, GroupPosition};
 use dlog_replication::Catalogue;
@@ -21,7 +21,7 @@ use std::sync::Arc;
 /// The ids that a client expects topics to have, by name.
 pub(super) type TopicIds = BTreeMap<String, u64>;
 
-pub(super) fn topic_name(topic: &str) -> Result<TopicName, ErrorDetail> {
+pub(in crate::api) fn topic_name(topic: &str) -> Result<TopicName, ErrorDetail> {
     topic.parse().map_err(|error| errors::invalid_argument(format!("{topic:?}: {error}")))
 }
 
@@ -157,8 +157,21 @@ async fn store(
         }
         None => outside(&request.group),
     };
-    let Answer::Committed(results) = service.ask(&request.group, as_request(Commit { from, positions })).await? else {
-        return Err(unexpected());
+    let asked = as_request(Commit { from, positions });
+    let seek = match &asked {
+        Request::Commit(commit) if commit.from.generation < 0 => Some(commit.positions.clone()),
+        _ => None,
+    };
+    let results = match (service.context.ask_group(&request.group, asked).await?, seek) {
+        (Ok(Answer::Committed(results)), _) => results,
+        // Only dlog's own clients move a queue by a commit. One of Kafka's would be a consumer of
+        // its name.
+        (Err(GroupError::Queue), Some(positions)) => {
+            let topics = request.positions.into_iter().map(|position| position.topic).collect();
+            let seek = queue::Request::Seek { queue: request.group.clone(), topics, positions };
+            return service.ask(&request.group, Request::Queue(Box::new(seek))).await.map(drop);
+        }
+        (answer, _) => return Err(answer.map_or_else(|error| refusal(&error), |_| unexpected())),
     };
     match results.iter().find_map(|result| result.as_ref().err()) {
         Some(error) => Err(refusal(error)),

@@ -1,8 +1,11 @@
-//! The task that takes checks to coordinators, and markers to partitions and groups. Each errand is
-//! one call, to this node or another, and is not repeated here: its sender does that.
+//! The task that takes checks to coordinators, markers to partitions and groups, and burials to
+//! partitions. Each errand is one call, to this node or another, and is not repeated here: its
+//! sender does that.
 
 use super::targets::{self, Checked};
 use crate::api::cluster::metadata::Metadata;
+use crate::api::groups::GroupApi;
+use crate::api::queues::{QueueApi, dead_letters};
 use crate::shard::errands::Errand;
 use crate::state::context::NodeContext;
 use crate::state::groups::log_of;
@@ -12,7 +15,7 @@ use dlog_core::transaction::{Check, CheckId, Marker};
 use dlog_core::{LogId, NodeId};
 use dlog_groups::message::Message;
 use dlog_groups::transactions::{self, Target, TransactionError};
-use dlog_groups::{Request, coordinator_of};
+use dlog_groups::{Request, coordinator_of, queue};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -24,6 +27,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 struct Courier {
     context: Arc<NodeContext>,
     metadata: Metadata,
+    queues: Arc<QueueApi>,
     /// The leaders of logs without a replica here, until a call fails. Finding one asks all nodes.
     leaders: Mutex<BTreeMap<LogId, NodeId>>,
 }
@@ -31,8 +35,9 @@ struct Courier {
 /// Runs until the node stops.
 pub async fn run(context: Arc<NodeContext>) {
     let Some(mut queue) = context.replicas.errands.take_queue() else { return };
+    let queues = QueueApi::new(GroupApi::for_peers(Arc::clone(&context)));
     let courier =
-        Arc::new(Courier { metadata: Metadata::new(Arc::clone(&context)), context, leaders: Mutex::default() });
+        Arc::new(Courier { metadata: Metadata::new(Arc::clone(&context)), context, queues, leaders: Mutex::default() });
     let mut calls = JoinSet::new();
     while let Some(errand) = queue.recv().await {
         while calls.try_join_next().is_some() {}
@@ -66,6 +71,19 @@ impl Courier {
     async fn deliver(self: Arc<Self>, from: LogId, message: Message) {
         let result = match message {
             Message::Decided(decision) => return self.context.metrics.transactions[decision as usize].add(1),
+            Message::GivenUp { queue, span, fate } => {
+                return dead_letters::log_given_up(&self.context, &queue, span, &fate);
+            }
+            Message::Bury(burial) => {
+                let Some(partition) = burial.runs.first().map(|run| run.span.partition()) else { return };
+                let result = self.queues.bury(&burial).await.map_err(|error| error.message);
+                Request::Queue(Box::new(queue::Request::Buried {
+                    queue: burial.queue,
+                    partition,
+                    id: burial.id,
+                    result,
+                }))
+            }
             Message::Check { id, check, group } => {
                 let result = self.check(check, Target::Group(group)).await.unwrap_or(Err(TransactionError::Ending));
                 Request::Checked { id, result }

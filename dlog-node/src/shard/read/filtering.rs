@@ -85,29 +85,36 @@ impl Filtering {
         Ok(Chunk::stored(read, memory))
     }
 
-    /// Scans in the first lane that is large enough. `None` if the first batch can't be split.
+    /// Scans the batches. `None` if the first batch can't be split.
     async fn scan(&self, batches: &Arc<Vec<Bytes>>, from: Offset) -> Result<Option<Scanned>, ErrorDetail> {
-        for (decompressed_max, running) in LazyLock::force(&LANES) {
-            let permit = running.acquire().await.map_err(|_| shutting_down())?;
-            let (Filtering { selection, stop_at }, batches) = (self.clone(), Arc::clone(batches));
-            let scanned = tokio::task::spawn_blocking(move || {
-                // The thread holds the permit, since it goes on if the stream ends.
-                let _permit = permit;
-                Scan {
-                    selection: &selection,
-                    stop_at,
-                    bytes_max: RESULT_BYTES_MAX,
-                    decompressed_max: *decompressed_max,
-                }
-                .run(&batches, from)
-            });
-            match scanned.await.map_err(|_| shutting_down())? {
-                Err(Unscannable::TooLarge) => {}
-                scanned => return Ok(scanned.ok()),
-            }
-        }
-        Ok(None)
+        let Filtering { selection, stop_at } = self.clone();
+        let batches = Arc::clone(batches);
+        in_lane(move |decompressed_max| {
+            Scan { selection: &selection, stop_at, bytes_max: RESULT_BYTES_MAX, decompressed_max }.run(&batches, from)
+        })
+        .await
     }
+}
+
+/// Runs work on a batch in the first lane that is large enough, with that lane's limit. `None` if
+/// the batch can't be split.
+pub(super) async fn in_lane<T: Send + 'static>(
+    work: impl Fn(usize) -> Result<T, Unscannable> + Clone + Send + 'static,
+) -> Result<Option<T>, ErrorDetail> {
+    for (decompressed_max, running) in LazyLock::force(&LANES) {
+        let permit = running.acquire().await.map_err(|_| shutting_down())?;
+        let work = work.clone();
+        let done = tokio::task::spawn_blocking(move || {
+            // The thread holds the permit, since it goes on if the stream ends.
+            let _permit = permit;
+            work(*decompressed_max)
+        });
+        match done.await.map_err(|_| shutting_down())? {
+            Err(Unscannable::TooLarge) => {}
+            done => return Ok(done.ok()),
+        }
+    }
+    Ok(None)
 }
 
 #[cfg(test)]

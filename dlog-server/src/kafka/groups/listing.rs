@@ -21,6 +21,8 @@ use kafka_protocol::protocol::StrBytes;
 const UNKNOWN_SINCE: i16 = 6;
 /// Kafka's value for authorized operations that weren't requested.
 const NO_OPERATIONS: i32 = i32::MIN;
+/// The type, and the protocol type, of a queue.
+const SHARE: &str = "share";
 
 /// Lists the groups that this node coordinates. Clients ask every node. The answer has an error
 /// while some groups have no coordinator, since no node lists those.
@@ -32,17 +34,24 @@ pub async fn list(broker: &Broker, request: ListGroupsRequest) -> ListGroupsResp
         filter.is_empty() || filter.iter().any(|wanted| wanted.trim().eq_ignore_ascii_case(name))
     };
     groups.retain(|group| is_one_of(&request.states_filter, state(group.phase, group.is_shared)));
-    let group_type = |is_shared| if is_shared { "consumer" } else { "classic" };
-    groups.retain(|group| is_one_of(&request.types_filter, group_type(group.is_shared)));
+    groups.retain(|group| is_one_of(&request.types_filter, group_type(group)));
     groups.retain(|group| broker.caller.sees_group(&group.group));
     let listed = |group: Listed| {
         ListedGroup::default()
+            .with_group_type(group_type(&group).into())
             .with_group_id(StrBytes::from_string(group.group).into())
-            .with_protocol_type(protocol_type(group.kind, group.phase))
+            .with_protocol_type(if group.is_queue { SHARE.into() } else { protocol_type(group.kind, group.phase) })
             .with_group_state(state(group.phase, group.is_shared).into())
-            .with_group_type(group_type(group.is_shared).into())
     };
     ListGroupsResponse::default().with_error_code(error).with_groups(groups.into_iter().map(listed).collect())
+}
+
+fn group_type(group: &Listed) -> &'static str {
+    match group {
+        Listed { is_queue: true, .. } => SHARE,
+        Listed { is_shared: true, .. } => "consumer",
+        _ => "classic",
+    }
 }
 
 pub(super) fn state(phase: PhaseName, is_shared: bool) -> &'static str {
@@ -61,7 +70,11 @@ pub async fn describe(broker: &Broker, request: DescribeGroupsRequest, version: 
     for group in request.groups {
         let wish = Request::Describe { group: group.to_string() };
         let response = DescribedGroup::default();
-        let response = match ask(broker, ApiKey::DescribeGroups, &group, wish).await {
+        let answer = match ask(broker, ApiKey::DescribeGroups, &group, wish).await {
+            Ok(Answer::Described(Described { queue_topics: Some(_), .. })) => Err(ResponseError::GroupIdNotFound),
+            answer => answer,
+        };
+        let response = match answer {
             Ok(Answer::Described(described)) => describe_one(response, described),
             Ok(_) => response.with_error_code(ResponseError::UnknownServerError.code()),
             Err(error @ ResponseError::GroupIdNotFound) => response

@@ -37,7 +37,7 @@ pub struct Client<'a> {
 }
 
 impl Client<'_> {
-    pub(super) fn host(&self) -> String {
+    pub fn host(&self) -> String {
         self.address.map(|address| format!("/{}", address.to_canonical())).unwrap_or_default()
     }
 
@@ -82,6 +82,7 @@ pub async fn join(broker: &Broker, client: Client<'_>, request: JoinGroupRequest
     match context.ask_group(&group, Request::Join(join)).await {
         Ok(Ok(Answer::Joined(joined))) => joined_response(joined, version),
         Ok(Err(GroupError::IdRequired(id))) => refused(ResponseError::MemberIdRequired, StrBytes::from_string(id)),
+        Ok(Err(GroupError::Queue)) => refused(ResponseError::InconsistentGroupProtocol, member),
         Ok(Err(error)) => refused(super::refusal_of_join(broker, &group, &error), member),
         Ok(Ok(_)) => refused(ResponseError::UnknownServerError, member),
         Err(error) => refused(super::not_here(&error), member),

@@ -42,7 +42,11 @@ pub(super) fn sample(key: ApiKey, version: i16) -> Option<Bytes> {
         ApiKey::DescribeAcls => encode(&DescribeAclsRequest::default(), version),
         ApiKey::CreateAcls => encode(&CreateAclsRequest::default().with_creations(vec![Default::default()]), version),
         ApiKey::DeleteAcls => encode(&DeleteAclsRequest::default().with_filters(vec![Default::default()]), version),
-        _ => return super::transactions::sample(key, version).or_else(|| super::cluster::sample(key, version)),
+        _ => {
+            return super::transactions::sample(key, version)
+                .or_else(|| super::cluster::sample(key, version))
+                .or_else(|| super::queues::sample(key, version));
+        }
     })
 }
 
@@ -115,6 +119,13 @@ table! {
     ConsumerGroupHeartbeat, ConsumerGroupHeartbeatResponse: [group(Read), topic(Describe)];
     ConsumerGroupDescribe, ConsumerGroupDescribeResponse: [group(Describe)];
     DeleteGroups, DeleteGroupsResponse: [group(Delete)];
+    ShareGroupHeartbeat, ShareGroupHeartbeatResponse: [group(Read), topic(Read)];
+    ShareGroupDescribe, ShareGroupDescribeResponse: [group(Describe)];
+    ShareFetch, ShareFetchResponse: [group(Read)];
+    ShareAcknowledge, ShareAcknowledgeResponse: [group(Read)];
+    DescribeShareGroupOffsets, DescribeShareGroupOffsetsResponse: [group(Describe), topic(Describe)];
+    AlterShareGroupOffsets, AlterShareGroupOffsetsResponse: [group(Read), topic(Read)];
+    DeleteShareGroupOffsets, DeleteShareGroupOffsetsResponse: [group(Delete), topic(Read)];
     AddPartitionsToTxn, AddPartitionsToTxnResponse: [any_id(Write), topic(Write)];
     AddOffsetsToTxn, AddOffsetsToTxnResponse: [any_id(Write), group(Read)];
     TxnOffsetCommit, TxnOffsetCommitResponse: [any_id(Write), group(Read), topic(Read)];

@@ -8,6 +8,7 @@ mod filling;
 mod keeping;
 mod packing;
 mod plan;
+mod queues;
 mod renaming;
 mod report;
 mod survey;

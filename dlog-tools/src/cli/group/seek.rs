@@ -1,5 +1,6 @@
 //! `dlog group seek`: moves the committed offsets of a group.
 
+use super::Kind;
 use crate::cli::{ClientArgs, similar};
 use crate::format::exit::Exit;
 use crate::format::records::range::From;
@@ -11,7 +12,7 @@ use dlog_core::text::escape;
 
 #[derive(clap::Args, Debug)]
 pub struct SeekArgs {
-    /// Name of the group; created if it doesn't exist
+    /// Name of the group or queue; a group is created if it doesn't exist
     #[arg(value_name = "GROUP")]
     group: String,
     /// The topic, or one partition of it
@@ -44,9 +45,10 @@ fn place(text: &str) -> Result<From, String> {
     From::parse(text, units::now_ms())
 }
 
-pub async fn seek(args: SeekArgs) -> anyhow::Result<Exit> {
-    let (group, (topic, partition)) = (escape(&args.group), &args.topic);
-    let (admin, cannot) = (args.client.connect().await?.admin(), || format!("can't move group {group}"));
+pub(super) async fn seek(args: SeekArgs, kind: Kind) -> anyhow::Result<Exit> {
+    let (group, (topic, partition)) = (format!("{} {}", kind.word(), escape(&args.group)), &args.topic);
+    let (admin, cannot) = (args.client.connect().await?.admin(), || format!("can't move {group}"));
+    kind.check(&admin, &args.group).await.with_context(cannot)?;
     let moves = seeking::plan(&admin, &args.group, topic.as_str(), partition.as_slice(), args.to).await;
     let moves = similar::explain(&admin, topic.as_str(), moves).await.with_context(cannot)?;
     for Move { before, after } in &moves {
@@ -55,11 +57,11 @@ pub async fn seek(args: SeekArgs) -> anyhow::Result<Exit> {
     }
     let positions = moves.into_iter().map(|one| one.after).collect();
     if args.dry_run {
-        out::note(format!("nothing was changed; without --dry-run, group {group} would move to these offsets"));
+        out::note(format!("nothing was changed; without --dry-run, {group} would move to these offsets"));
         return Ok(Exit::Done);
     }
     admin.set_positions(&args.group, positions).await.with_context(cannot)?;
-    out::note(format!("moved group {group}"));
+    out::note(format!("moved {group}"));
     Ok(Exit::Done)
 }
 

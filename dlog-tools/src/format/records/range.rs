@@ -83,6 +83,19 @@ impl To {
     }
 }
 
+/// Reads where a queue begins.
+///
+/// # Errors
+/// A message that lists the valid forms.
+pub fn beginning(text: &str, now_ms: i64) -> Result<From, String> {
+    match From::parse(text, now_ms) {
+        Ok(From::Offset(_) | From::Last(_)) | Err(_) if !text.starts_with('@') => {
+            Err(format!("{text:?} is not a valid start: write earliest, latest, or @ and a time, like @-1h"))
+        }
+        from => from,
+    }
+}
+
 /// Digits alone, within what an offset may be.
 fn number(text: &str) -> Option<u64> {
     let digits = !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());

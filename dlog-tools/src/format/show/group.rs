@@ -17,7 +17,7 @@ use utoipa::ToSchema;
 pub struct GroupSummaryJson<'a> {
     group: &'a str,
     kind: &'a str,
-    /// consumer for a shared group, otherwise classic
+    /// consumer for a shared group, queue for a queue, otherwise classic
     #[schema(required = false)]
     protocol: &'static str,
     state: &'static str,
@@ -34,7 +34,7 @@ pub struct GroupSummaryJson<'a> {
 pub struct GroupJson {
     group: String,
     kind: String,
-    /// consumer for a shared group, otherwise classic
+    /// consumer for a shared group, queue for a queue, otherwise classic
     #[schema(required = false)]
     protocol: &'static str,
     state: &'static str,
@@ -152,7 +152,11 @@ impl<Offset> PositionJson<Offset> {
 
 /// As Kafka's setting `group.protocol` names it.
 fn protocol(group: &GroupSummary) -> &'static str {
-    if group.shared { "consumer" } else { "classic" }
+    match group.shared {
+        true => "consumer",
+        false if group.kind == dlog_core::queue::KIND => "queue",
+        false => "classic",
+    }
 }
 
 fn state(group: &GroupSummary) -> &'static str {

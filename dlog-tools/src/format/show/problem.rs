@@ -55,6 +55,7 @@ pub fn next_step(detail: &ErrorDetail) -> Option<&'static str> {
         ),
         Some(ErrorReason::MirrorTopic) => Some("write to its source, or end the move with `dlog mirror promote`"),
         Some(ErrorReason::ClockWrong) => Some("check the time on the machine of the node that is named"),
+        Some(ErrorReason::NotAQueue) => Some("`dlog queue create` turns a group without members into a queue"),
         Some(ErrorReason::NotATable | ErrorReason::KeyNotFound | ErrorReason::ConditionFailed) => None,
         // The codes of these errors are those of a damaged disk, and of a node that is down.
         _ if detail.message.contains(TIERED_STORAGE) => {

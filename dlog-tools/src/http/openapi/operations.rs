@@ -13,11 +13,13 @@ use crate::format::show::group::{GroupJson, GroupSummaryJson};
 use crate::format::show::id::IdsJson;
 use crate::format::show::kv::KeyWrittenJson;
 use crate::format::show::node::NodeJson;
+use crate::format::show::queue::{QueueJson, ResultsJson};
 use crate::format::show::tier::TierJson;
 use crate::format::show::topic::{OffsetsJson, PartitionJson, TopicJson, TopicSummaryJson};
 use crate::http::cluster::{GROUP_ORDERS, MovesJson, NodeChangeJson};
 use crate::http::input::{NewRecordJson, RECORDS_MAX};
 use crate::http::keys::{self, KeysJson};
+use crate::http::queues::{ChangeJson, JobsJson, ReceiptsJson};
 use crate::http::read::{COUNT_MAX, PageJson};
 use crate::http::recent::RecentJson;
 use crate::http::response::{BYTES, EVENTS, JSON, LINES};
@@ -118,6 +120,52 @@ pub fn seek_group(call: Operation) -> Operation {
             number("partition", 0, None, "Only this partition"),
         ])
         .returns::<crate::http::seek::SeekJson>()
+}
+
+pub fn describe_queue(call: Operation) -> Operation {
+    call.summary("One work queue: settings, and its jobs by state").returns::<QueueJson>()
+}
+
+pub fn describe_queue_by_query(call: Operation) -> Operation {
+    call.summary("One work queue, also if its name has a slash or is . or ..")
+        .common([required_text("name", "The name of the queue", "thumbnails")])
+        .returns::<QueueJson>()
+}
+
+pub fn put_queue(call: Operation) -> Operation {
+    call.summary("Create a work queue, or add topics and change settings")
+        .accepts::<ChangeJson>()
+        .returns::<QueueJson>()
+}
+
+pub fn take_jobs(call: Operation) -> Operation {
+    call.summary("Lock jobs; it answers as soon as it has any")
+        .parameters([
+            number("count", 1, Some(dlog_core::queue::JOBS_MAX), "The most jobs; 1 by default"),
+            text("max_wait", "How long to wait if there is none, like 5s; at most 20s"),
+        ])
+        .returns::<JobsJson>()
+}
+
+fn settles(call: Operation, summary: &'static str) -> Operation {
+    call.summary(summary).accepts::<ReceiptsJson>().returns::<ResultsJson>()
+}
+
+pub fn accept_jobs(call: Operation) -> Operation {
+    settles(call, "Finish jobs, so that they never come again; after 504 it can be repeated")
+}
+
+pub fn release_jobs(call: Operation) -> Operation {
+    settles(call, "Unlock jobs, so that they come again")
+        .parameters([text("delay", "Instead of the queue's retry delay, like 10m; at most 7d")])
+}
+
+pub fn reject_jobs(call: Operation) -> Operation {
+    settles(call, "Declare jobs dead").parameters([text("reason", "For their dead letters; at most 256 bytes")])
+}
+
+pub fn renew_jobs(call: Operation) -> Operation {
+    settles(call, "Start the locks of jobs again")
 }
 
 pub fn list_all_partitions(call: Operation) -> Operation {

@@ -43,6 +43,7 @@ pub fn in_path(name: &str) -> Parameter {
         "topic" => (string().pattern(Some("^[A-Za-z0-9._-]{1,249}$")), "greetings".into()),
         "node" => (string(), "n1".into()),
         "group" => (string(), "billing".into()),
+        "queue" => (string(), "thumbnails".into()),
         "partition" => (integer(0, Some(u32::MAX)), 0.into()),
         "key" => (string(), "color".into()),
         "offset" => (integer(0, None), 0.into()),

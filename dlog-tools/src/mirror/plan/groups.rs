@@ -34,12 +34,20 @@ pub fn plan(facts: &Facts, group: &Group, options: &Options, plan: &mut Plan) {
     };
     let pairs = Vec::from_iter(positions.iter().filter_map(|at| Pair::of(facts, facts.topic(&at.topic)?, at, copy)));
     let Some(state) = pairs.iter().map(Pair::state).max() else { return };
+    // Settings that only dlog's queue has stay, and after a promotion so do its changes.
+    let is_mirrored = pairs.iter().any(|pair| !pair.is_promoted);
+    let lacks_settings = group.queue.as_ref().is_some_and(|wanted| match &copy.queue {
+        Some(own) => is_mirrored && wanted.iter().any(|(key, value)| own.get(key) != Some(value)),
+        None => is_mirrored || options.purpose == Purpose::Promote,
+    });
+    let state = if lacks_settings && state == GroupState::Equal { GroupState::Behind } else { state };
     plan.verdict.groups.push((name.clone(), if copy.has_members { GroupState::InUse } else { state }));
     // A promoted topic gets late offsets only from another `promote`.
     let wanted = pairs.iter().filter(|pair| !pair.is_promoted || options.purpose == Purpose::Promote);
     let commits = Vec::from_iter(wanted.filter_map(|pair| pair.commit(facts.now_ms.is_some())));
-    if !commits.is_empty() && !copy.has_members {
-        plan.steps.push(Step::Commit { group: name.clone(), positions: commits });
+    if (lacks_settings || !commits.is_empty()) && !copy.has_members {
+        let queue = group.queue.clone().filter(|_| lacks_settings);
+        plan.steps.push(Step::Commit { group: name.clone(), positions: commits, queue });
     }
     let findings =
         pairs.iter().filter_map(|pair| pair.finding(name, copy.has_members, facts.now_ms.is_some(), options));

@@ -49,6 +49,20 @@ const REMOTE: &[&str] = &[
     "group delete ME --yes",
     "topic delete ME --yes",
     "cluster restore ./backup",
+    "queue create ME-jobs --topic ME",
+    "queue alter ME-jobs --retry-delay 0s",
+    "queue work ME-jobs -- true",
+    "queue seek ME-jobs --topic ME --to earliest",
+    "queue renew ME-jobs RECEIPT",
+    "queue list",
+    "queue describe ME-jobs",
+    "queue take ME-jobs --max-wait 1ms",
+    "queue create ME-done --topic ME",
+    "queue release ME-done RECEIPT",
+    "queue reject ME-done RECEIPT",
+    "queue seek ME-done --topic ME --to earliest",
+    "queue accept ME-done RECEIPT",
+    "queue delete ME-done --yes",
     "topic create ME-2",
     "produce ME-2 --transactional-id ME",
     "transaction list",
@@ -167,7 +181,12 @@ fn run_all(cluster: &Cluster, name: &str, dir: &Path) {
         _ => word.replace("ME", name).replace("./", &format!("{}/", dir.display())),
     };
     for line in REMOTE {
-        cluster.dlog(line.split(' ').map(word)).stdin("trimmed\nkept\n").ok();
+        let mut words = Vec::from_iter(line.split(' ').map(word));
+        if line.ends_with("RECEIPT") {
+            let job = cluster.dlog(["queue", "take", &words[2], "--max-wait", "60s"]).ok().json();
+            words[3] = job["receipt"].as_str().expect("a receipt").to_owned();
+        }
+        cluster.dlog(words).stdin("trimmed\nkept\n").ok();
     }
     for line in UNSAFE {
         cluster.dlog(line.split(' ').map(word)).run().expect_code(11);

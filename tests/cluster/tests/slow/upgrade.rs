@@ -154,6 +154,9 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
     });
     assert_eq!(warnings(&cluster), ["upgrade_unfinished"]);
     administer(&cluster, "upgraded");
+    for line in ["queue create jobs --topic upgraded", "queue take jobs"] {
+        cluster.dlog(line.split(' ')).run().expect_code(1).expect_says(&["finish-upgrade"]);
+    }
     tier_more(&cluster, &input, 1, &old);
     let plan = cluster.dlog(["cluster", "finish-upgrade", "--dry-run", "-o", "json"]).ok().json();
     let version = env!("CARGO_PKG_VERSION");

@@ -46,6 +46,8 @@ fn bound_of_mutant(mutant: Mutant) -> (Place, u64) {
         Mutant::AnswerBeforeCommit | Mutant::StepBeforeApplied => (groups, 30),
         Mutant::ReadUnconfirmed => (groups, 80),
         Mutant::GrantBeforeRelease | Mutant::CommitOfAnyEpoch => (Place::Cluster(Shape::Members), 20),
+        Mutant::SettlementOfAnyHolder | Mutant::FinishedBeforeCopy => (Place::Cluster(Shape::Queues), 10),
+        Mutant::NextBeforeRun => (Place::Cluster(Shape::Queues), 40),
         Mutant::CopyAtAnyEnd | Mutant::GapUnflagged => (Place::Cluster(Shape::Mirror), 5),
         Mutant::LearnerCounted => (moves, 250),
         Mutant::UsedIdStartedEmpty => (moves, 200),

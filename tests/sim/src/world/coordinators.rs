@@ -78,8 +78,10 @@ struct Task {
 }
 
 impl Task {
-    fn new(log: LogId) -> Task {
-        Task { log, driver: Driver::new(OPTIONS), awaits_read_index: false, stalled: None }
+    fn new(log: LogId, shape: Shape) -> Task {
+        // A queue's changes are small, and every prefix of a step must lose no job.
+        let options = if shape == Shape::Queues { DriverOptions { entry_bytes: 120, ..OPTIONS } } else { OPTIONS };
+        Task { log, driver: Driver::new(options), awaits_read_index: false, stalled: None }
     }
 }
 
@@ -103,7 +105,13 @@ impl World {
         let here = process.by_log.get(&log).and_then(|replica| Some((*replica, process.progress.get(replica)?)));
         let progress = here.map(|(_, progress)| progress);
         if let Some((replica, _)) = here.filter(|(_, progress)| progress.role == Role::Leader) {
-            process.coordinators.tasks.entry(replica).or_insert_with(|| Task::new(log)).driver.request(request, asker);
+            process
+                .coordinators
+                .tasks
+                .entry(replica)
+                .or_insert_with(|| Task::new(log, self.options.shape))
+                .driver
+                .request(request, asker);
             return self.want_coordinate(node);
         }
         let leader = progress.and_then(|progress| progress.leader).map(|replica| replica.node());
@@ -115,7 +123,7 @@ impl World {
     pub(crate) fn resume_transactions(&mut self, replica: ReplicaId) {
         let log = self.directory.log_of(replica).filter(|log| self.transactions.logs.contains(log));
         if let (Some(log), Some(process)) = (log, &mut self.nodes[node_of(replica)].process) {
-            process.coordinators.tasks.entry(replica).or_insert_with(|| Task::new(log));
+            process.coordinators.tasks.entry(replica).or_insert_with(|| Task::new(log, self.options.shape));
         }
     }
 
@@ -130,7 +138,7 @@ impl World {
 
     /// Whether a node is paused but for its coordinators, which then don't learn that they are deposed.
     fn outruns_shard(&self, node: usize) -> bool {
-        matches!(self.options.shape, Shape::Groups | Shape::Members | Shape::Transactions)
+        matches!(self.options.shape, Shape::Groups | Shape::Members | Shape::Queues | Shape::Transactions)
             && self.nodes[node].paused_until > self.schedule.now()
     }
 

@@ -29,8 +29,10 @@ impl World {
                 self.schedule.after(self.client_random.u64(0..20) * MILLISECOND, Event::Group { client });
             }
         }
-        if self.options.shape == Shape::Members {
-            self.make_members();
+        match self.options.shape {
+            Shape::Members => self.make_members(),
+            Shape::Queues => self.make_workers(),
+            _ => {}
         }
     }
 

@@ -144,6 +144,7 @@ impl World {
         answered
             && self.transactions_go_on()
             && self.members_go_on()
+            && self.jobs_are_done()
             && self.directory.all_logs().iter().all(|log| {
                 (self.fresh.contains(log) && self.is_compacted_again(*log))
                     || !self.is_used(*log)

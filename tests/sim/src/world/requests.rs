@@ -127,20 +127,24 @@ impl World {
         self.schedule.after(delay, Event::Answer { asker, answer });
     }
 
-    pub(crate) fn on_answer(&mut self, asker: Asker, answer: Answer) -> Result<(), Failure> {
-        let log = match asker {
+    fn log_asked_by(&self, asker: Asker) -> Option<LogId> {
+        match asker {
             Asker::Producer { producer, .. } => Some(self.producers[producer].log),
             Asker::PartitionQueue { queue, .. } => Some(self.queues[queue].log),
             Asker::Run { log, .. } | Asker::End { log, .. } | Asker::Retention { log } | Asker::Cleaner { log, .. } => {
                 Some(log)
             }
             Asker::Coordinator { replica, .. } | Asker::Keeper { replica, .. } => self.directory.log_of(replica),
-            Asker::Member { .. } => Some(self.groups[0].log),
+            Asker::Member { .. } | Asker::Worker { .. } => Some(self.groups[0].log),
             Asker::Group { client, .. } => Some(self.groups[client].log),
             Asker::Table { log, .. } => Some(log),
             Asker::Command { .. } => Some(LogId::GROUP_ZERO),
             Asker::Instance { .. } | Asker::Node { .. } => None,
-        };
+        }
+    }
+
+    pub(crate) fn on_answer(&mut self, asker: Asker, answer: Answer) -> Result<(), Failure> {
+        let log = self.log_asked_by(asker);
         self.trace.note(self.schedule.now(), log, format_args!("answer to {asker:?}: {answer:?}"));
         match (asker, answer) {
             (Asker::Producer { producer, number, .. }, Answer::Appended(appended)) => {
@@ -172,6 +176,7 @@ impl World {
                 Ok(())
             }
             (Asker::Member { seat, attempt }, answer) => self.on_member_answer(seat, attempt, answer),
+            (Asker::Worker { worker, attempt }, answer) => self.on_worker_answer(worker, attempt, answer),
             (Asker::Group { client, attempt }, answer) => self.on_group_answer(client, attempt, answer),
             (Asker::Instance { instance, attempt }, answer) => self.on_instance_answer(instance, attempt, answer),
             (Asker::Node { call, .. }, answer) => {

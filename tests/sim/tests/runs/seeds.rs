@@ -122,6 +122,17 @@ fn no_partition_has_two_owners_and_no_removed_member_commits() {
 }
 
 #[test]
+fn each_job_has_one_lock_at_a_time_until_it_is_accepted_or_copied() {
+    let reports = run_all(Shape::Queues, 20, 1_000);
+    let happened = [
+        ("accepts", sum(&reports, |c| c.jobs_accepted)),
+        ("dead letters", sum(&reports, |c| c.dead_letters)),
+        ("lost locks", sum(&reports, |c| c.locks_lost)),
+    ];
+    assert_happened("queues", &reports, &happened);
+}
+
+#[test]
 fn a_copy_has_each_batch_once_at_its_own_offset() {
     let reports = run_all(Shape::Mirror, 20, 2_000);
     let happened = [("acks", sum(&reports, |c| c.acked)), ("repeated copies", sum(&reports, |c| c.duplicates))];

@@ -1,8 +1,8 @@
-//! `groups.json`: the committed offsets of consumer groups.
+//! `groups.json`: the committed offsets of consumer groups, and the topics and settings of queues.
 
 use super::{Archive, BadFile, TopicFile, read_json, write_json};
 use anyhow::Context;
-use dlog_client::{Client, ErrorCode};
+use dlog_client::{Client, ErrorCode, v1};
 use dlog_core::text::escape;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -14,6 +14,22 @@ pub(super) const FILE: &str = "groups.json";
 pub struct GroupFile {
     pub group: String,
     pub positions: Vec<CommittedOffset>,
+    /// Only a queue has this. Its positions are its starts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub queue: Option<QueueFile>,
+}
+
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct QueueFile {
+    pub topics: Vec<String>,
+    /// Those that were set.
+    pub settings: BTreeMap<String, String>,
+}
+
+impl From<v1::QueueDefinition> for QueueFile {
+    fn from(v1::QueueDefinition { topics, settings, .. }: v1::QueueDefinition) -> QueueFile {
+        QueueFile { topics, settings }
+    }
 }
 
 /// A committed offset in one partition.
@@ -48,7 +64,21 @@ pub async fn of_cluster(client: &Client) -> anyhow::Result<Vec<GroupFile>> {
         listed => listed.context("can't list the consumer groups")?,
     };
     let mut groups = Vec::new();
-    for group in listed.into_iter().map(|summary| summary.group) {
+    for v1::GroupSummary { group, kind, .. } in listed {
+        let queue = match (kind == dlog_core::queue::KIND).then(|| admin.queue_definition(&group)) {
+            None => None,
+            Some(definition) => match definition.await {
+                Err(error)
+                    if matches!(
+                        error.code(),
+                        ErrorCode::UnknownGroup | ErrorCode::GroupInUse | ErrorCode::Unsupported
+                    ) =>
+                {
+                    None
+                }
+                definition => Some(definition.with_context(|| format!("can't read queue {}", escape(&group)))?.into()),
+            },
+        };
         let described = match admin.describe_group(&group).await {
             Err(error) if error.code() == ErrorCode::UnknownGroup => continue,
             described => {
@@ -64,7 +94,7 @@ pub async fn of_cluster(client: &Client) -> anyhow::Result<Vec<GroupFile>> {
             metadata: at.metadata,
             committed_ms: Some(committed_ms),
         });
-        groups.push(GroupFile { group, positions: positions.collect() });
+        groups.push(GroupFile { group, positions: positions.collect(), queue });
     }
     Ok(groups)
 }
@@ -115,6 +145,8 @@ impl Archive {
 
 /// The committed offsets in the topics of `ids` as they are now, all others as they were.
 fn merged(known: Vec<GroupFile>, now: &[GroupFile], are_all: bool, ids: &BTreeMap<&str, u64>) -> Vec<GroupFile> {
+    let queues = known.iter().chain(now).map(|group| (group.group.clone(), group.queue.clone()));
+    let mut queues = BTreeMap::from_iter(queues);
     let mut merged: BTreeMap<String, Vec<CommittedOffset>> =
         known.into_iter().map(|group| (group.group, group.positions)).collect();
     let is_other = |at: &CommittedOffset| !ids.contains_key(at.topic.as_str());
@@ -128,8 +160,14 @@ fn merged(known: Vec<GroupFile>, now: &[GroupFile], are_all: bool, ids: &BTreeMa
         positions.retain(is_other);
         positions.extend(group.positions.iter().filter_map(with_id));
     }
-    merged.retain(|_, positions| !positions.is_empty());
-    merged.into_iter().map(|(group, positions)| GroupFile { group, positions }).collect()
+    // A queue has no start in a topic that was made again, until its first take.
+    let reads_saved = |queue: &QueueFile| queue.topics.iter().any(|topic| ids.contains_key(topic.as_str()));
+    let unstarted = Vec::from_iter(
+        now.iter().filter(|group| group.queue.as_ref().is_some_and(reads_saved)).map(|group| &group.group),
+    );
+    merged.retain(|group, positions| !positions.is_empty() || unstarted.contains(&group));
+    let file = |(group, positions)| GroupFile { queue: queues.remove(&group).flatten(), group, positions };
+    merged.into_iter().map(file).collect()
 }
 
 #[cfg(test)]
@@ -148,7 +186,7 @@ mod tests {
     }
 
     fn of(group: &str, positions: &[CommittedOffset]) -> GroupFile {
-        GroupFile { group: group.into(), positions: positions.into() }
+        GroupFile { group: group.into(), positions: positions.into(), queue: None }
     }
 
     #[test]

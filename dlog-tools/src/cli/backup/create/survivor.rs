@@ -2,7 +2,7 @@
 
 use super::BackupArgs;
 use super::source::{SourceGroups, SourceTopic};
-use crate::cli::backup::archive::groups::{CommittedOffset, GroupFile};
+use crate::cli::backup::archive::groups::{CommittedOffset, GroupFile, QueueFile};
 use crate::cli::backup::missing::{Missing, Why};
 use crate::cli::backup::replicas::{Retry, with_timeout};
 use crate::cli::backup::selection;
@@ -101,7 +101,37 @@ impl Survivor {
             );
             Missing { subject: "groups".to_owned(), why: Why::NotHeld, detail }
         });
-        Ok(SourceGroups { all: newest(known, positions, topics), lacking: Some(lacking), missing })
+        let mut queues = BTreeMap::from_iter(known.iter().filter_map(|it| Some((it.group.clone(), it.queue.clone()?))));
+        queues.extend(self.queues().await?);
+        let mut all = newest(known, positions, topics);
+        all.iter_mut().for_each(|group| group.queue = queues.remove(&group.group));
+        all.extend(queues.into_iter().map(|(group, queue)| GroupFile {
+            group,
+            positions: Vec::new(),
+            queue: Some(queue),
+        }));
+        Ok(SourceGroups { all, lacking: Some(lacking), missing })
+    }
+
+    /// The queues in the node's replicas. One of version 0.4 has none.
+    async fn queues(&self) -> anyhow::Result<BTreeMap<String, QueueFile>> {
+        let call = |channel, request| async move {
+            match services::queues_client(channel).list_local(request).await {
+                Err(status) if status.code() == tonic::Code::Unimplemented => Ok(Response::new(Default::default())),
+                answer => answer,
+            }
+        };
+        let mut all = BTreeMap::new();
+        for coordinator in 0..COORDINATORS {
+            let mut after = Some(String::new());
+            while let Some(last) = after {
+                let page =
+                    self.ask("queues", v1::ListLocalQueuesRequest { coordinator, after: last }, call).await?.queues;
+                after = page.last().map(|queue| queue.queue.clone());
+                all.extend(page.into_iter().map(|queue| (queue.queue.clone(), queue.into())));
+            }
+        }
+        Ok(all)
     }
 
     /// The users that the node knows. Another survivor may have missed a revocation.
@@ -178,7 +208,7 @@ fn source_topic(topic: LocalTopic) -> SourceTopic {
 /// the leaders or from another survivor, so an offset that this node lacks stays.
 fn newest(known: Vec<GroupFile>, local: Vec<LocalPosition>, topics: &BTreeMap<String, TopicShape>) -> Vec<GroupFile> {
     let mut groups: BTreeMap<String, BTreeMap<(u64, u32), CommittedOffset>> = BTreeMap::new();
-    for GroupFile { group, positions } in known {
+    for GroupFile { group, positions, .. } in known {
         let with_key = positions.into_iter().filter_map(|at| {
             let id = topics.get(&at.topic)?.id.0;
             at.topic_id.is_none_or(|known| known == id).then_some(((id, at.partition), at))
@@ -194,7 +224,10 @@ fn newest(known: Vec<GroupFile>, local: Vec<LocalPosition>, topics: &BTreeMap<St
             positions.insert((id, partition), at);
         }
     }
-    groups.into_iter().map(|(group, all)| GroupFile { group, positions: all.into_values().collect() }).collect()
+    groups
+        .into_iter()
+        .map(|(group, all)| GroupFile { group, positions: all.into_values().collect(), queue: None })
+        .collect()
 }
 
 #[cfg(test)]
@@ -227,7 +260,7 @@ mod tests {
             saved(4, Some(6), Some(100)),
         ];
         let topics = [("t".to_owned(), TopicShape { id: TopicId(7), partitions: 6 })].into();
-        let known = vec![GroupFile { group: "g".into(), positions: known }];
+        let known = vec![GroupFile { group: "g".into(), positions: known, queue: None }];
         let merged = newest(known, vec![local(0, 7), local(1, 7), local(2, 7), local(5, 6)], &topics);
         let offsets = Vec::from_iter(merged[0].positions.iter().map(|at| (at.partition, at.offset)));
         assert_eq!(offsets, [(0, 10), (1, 50), (2, 10), (3, 50)]);

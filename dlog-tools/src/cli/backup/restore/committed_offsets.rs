@@ -1,6 +1,7 @@
 //! Restores committed offsets, translated to the offsets that the records have after the restore.
 
 use super::plan::TopicPlan;
+use super::queues::{self, Plans};
 use crate::cli::backup::archive::Archive;
 use crate::cli::backup::archive::groups::{CommittedOffset, GroupFile};
 use crate::format::out;
@@ -19,41 +20,57 @@ pub async fn restore(
     plans: &[&TopicPlan],
 ) -> anyhow::Result<usize> {
     let by_name = BTreeMap::from_iter(plans.iter().map(|plan| (plan.topic.name.as_str(), *plan)));
+    let admin = client.admin();
     let mut moved = 0;
     for group in groups {
-        let name = escape(&group.group);
-        let mut positions = Vec::new();
-        for at in &group.positions {
-            if let Some(plan) = by_name.get(at.topic.as_str()).filter(|plan| at.is_in(&plan.topic)) {
-                positions.extend(tokio::task::block_in_place(|| restored(archive, plan, at))?);
-            }
-        }
-        if positions.is_empty() {
+        let Some(queue) = &group.queue else {
+            moved += usize::from(restore_one(client, archive, group, &by_name).await?);
             continue;
-        }
-        let known = match client.admin().describe_group(&group.group).await {
-            Err(error) if error.code() == ErrorCode::UnknownGroup => Default::default(),
-            known => known.with_context(|| format!("can't read the committed offsets of group {name}"))?,
         };
-        let known = known.positions.into_iter().filter_map(|lag| lag.position);
-        let known: BTreeMap<(String, u32), u64> = known.map(|at| ((at.topic, at.partition), at.offset)).collect();
-        positions.retain(|at| known.get(&(at.topic.clone(), at.partition)).is_none_or(|known| *known < at.offset));
-        if positions.is_empty() {
+        if !queue.topics.iter().any(|topic| by_name.contains_key(topic.as_str())) {
             continue;
         }
-        match client.admin().set_positions(&group.group, positions).await {
-            Ok(()) => moved += 1,
-            Err(error) if error.code() == ErrorCode::GroupInUse => {
-                out::note(format!(
-                    "the committed offsets of group {name} were not restored, because it has active members"
-                ));
-            }
-            Err(error) => {
-                return Err(error).with_context(|| format!("can't set the committed offsets of group {name}"));
-            }
-        }
+        let cannot = || format!("can't restore queue {}", escape(&group.group));
+        let existing = queues::existing(&admin, &group.group).await.with_context(cannot)?;
+        let plans = queues::joining(&by_name, existing.as_ref());
+        moved += usize::from(restore_one(client, archive, group, &plans).await?);
+        queues::restore(&admin, &group.group, queue, &plans, existing.is_some()).await.with_context(cannot)?;
     }
     Ok(moved)
+}
+
+/// Returns whether the group has changed.
+async fn restore_one(client: &Client, archive: &Archive, group: &GroupFile, plans: &Plans<'_>) -> anyhow::Result<bool> {
+    let name = escape(&group.group);
+    let mut positions = Vec::new();
+    for at in &group.positions {
+        if let Some(plan) = plans.get(at.topic.as_str()).filter(|plan| at.is_in(&plan.topic)) {
+            positions.extend(tokio::task::block_in_place(|| restored(archive, plan, at))?);
+        }
+    }
+    if positions.is_empty() {
+        return Ok(false);
+    }
+    let known = match client.admin().describe_group(&group.group).await {
+        Err(error) if error.code() == ErrorCode::UnknownGroup => Default::default(),
+        known => known.with_context(|| format!("can't read the committed offsets of group {name}"))?,
+    };
+    let known = known.positions.into_iter().filter_map(|lag| lag.position);
+    let known: BTreeMap<(String, u32), u64> = known.map(|at| ((at.topic, at.partition), at.offset)).collect();
+    positions.retain(|at| known.get(&(at.topic.clone(), at.partition)).is_none_or(|known| *known < at.offset));
+    if positions.is_empty() {
+        return Ok(false);
+    }
+    match client.admin().set_positions(&group.group, positions).await {
+        Ok(()) => Ok(true),
+        Err(error) if error.code() == ErrorCode::GroupInUse => {
+            out::note(format!(
+                "the committed offsets of group {name} were not restored, because it has active members"
+            ));
+            Ok(false)
+        }
+        Err(error) => Err(error).with_context(|| format!("can't set the committed offsets of group {name}")),
+    }
 }
 
 /// The committed offset after a restore; `None` if the backup lacks its partition.

@@ -212,7 +212,8 @@ impl Model {
             name: "g".into(),
             has_members_at_source: false,
             source: if no_group { Err(String::new()) } else { Ok(self.committed.iter().map(position).collect()) },
-            copy: Ok(GroupCopy { has_members: self.has_members, positions: known.collect() }),
+            copy: Ok(GroupCopy { has_members: self.has_members, positions: known.collect(), queue: None }),
+            queue: None,
             failure: None,
         });
         facts

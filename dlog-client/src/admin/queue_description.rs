@@ -1,0 +1,173 @@
+//! A queue's settings and description.
+
+use crate::{Error, Isolation, Offset, Start};
+use dlog_core::error::ErrorCode;
+use dlog_core::queue::Settings;
+use dlog_core::queue::settings::{self, COMMITTED, UNCOMMITTED};
+use dlog_protocol::v1;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// Settings to set. Those that are `None` stay as they are, or have their defaults in a new queue.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct QueueSettings {
+    /// How long a job stays locked without a renewal: 1 s to 12 h, and 30 s by default.
+    pub lock: Option<Duration>,
+    /// After so many deliveries without an accept, a job is dead: 2 to 1,000, and 5 by default.
+    pub deliveries: Option<u32>,
+    /// The most locked jobs of one partition: 1 to 10,000, and 2,000 by default.
+    pub max_locked: Option<u32>,
+    /// The wait before a job's second delivery: up to 1 h, and 1 s by default. It doubles with each
+    /// further one.
+    pub retry_delay: Option<Duration>,
+    /// The topic that gets copies of dead jobs. By default, and if it is empty, they are only
+    /// counted.
+    pub dead_letter: Option<String>,
+    /// Whether records of open and aborted transactions are jobs. By default they are not.
+    pub isolation: Option<Isolation>,
+    /// Where the queue begins in topics that are added: by default at the earliest record, or else
+    /// at the latest, or at a time.
+    pub from: Option<Start>,
+}
+
+impl QueueSettings {
+    /// Checks the ranges, as the cluster will.
+    ///
+    /// # Errors
+    /// `invalid_argument`, which says what is allowed.
+    pub fn check(&self) -> Result<(), Error> {
+        self.texts().map(drop)
+    }
+
+    pub(crate) fn texts(&self) -> Result<BTreeMap<String, String>, Error> {
+        let from = |from| match from {
+            Start::Earliest => Ok("earliest".to_owned()),
+            Start::Latest => Ok("latest".to_owned()),
+            Start::Time(time) => Ok(format!("@{}", time.0)),
+            _ => Err(invalid("a queue begins at earliest, at latest, or at a time; a seek moves it elsewhere")),
+        };
+        let millis = |duration: Duration| duration.as_millis().to_string();
+        let isolation = |isolation| if isolation == Isolation::Committed { COMMITTED } else { UNCOMMITTED }.to_owned();
+        let all = [
+            (settings::LOCK, self.lock.map(millis)),
+            (settings::DELIVERIES, self.deliveries.map(|count| count.to_string())),
+            (settings::MAX_LOCKED, self.max_locked.map(|count| count.to_string())),
+            (settings::RETRY_DELAY, self.retry_delay.map(millis)),
+            (settings::DEAD_LETTER, self.dead_letter.clone()),
+            (settings::ISOLATION, self.isolation.map(isolation)),
+            (settings::FROM, self.from.map(from).transpose()?),
+        ];
+        let texts = all.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect();
+        Settings::parse(&texts).map(|_| texts).map_err(invalid)
+    }
+}
+
+/// A queue and its jobs. The settings are explained at [`QueueSettings`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct QueueDescription {
+    /// Its name.
+    pub queue: String,
+    /// The names of its topics, as far as the caller may see them.
+    pub topics: Vec<String>,
+    /// The number of its other topics. Their jobs count only in `jobs`.
+    pub hidden_topics: u32,
+    /// How long a job stays locked.
+    pub lock: Duration,
+    /// How often a job is delivered at most.
+    pub deliveries: u32,
+    /// The most locked jobs of one partition.
+    pub max_locked: u32,
+    /// The wait before a job's second delivery.
+    pub retry_delay: Duration,
+    /// The topic that gets copies of dead jobs.
+    pub dead_letter: Option<String>,
+    /// Which records of transactions are jobs.
+    pub isolation: Isolation,
+    /// Whether so many jobs are unfinished that it hands out only retries.
+    pub is_full: bool,
+    /// The sums of all partitions.
+    pub jobs: JobCounts,
+    /// By topic and partition.
+    pub partitions: Vec<QueuePartition>,
+}
+
+/// A queue's state in one partition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct QueuePartition {
+    /// The topic's name.
+    pub topic: String,
+    /// The partition.
+    pub partition: u32,
+    /// The first unfinished offset.
+    pub start: Offset,
+    /// The first offset that was never handed out.
+    pub next: Offset,
+    /// Its jobs.
+    pub jobs: JobCounts,
+    /// Why its dying jobs can't be copied.
+    pub trouble: Option<String>,
+}
+
+/// Numbers of jobs by their states.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct JobCounts {
+    /// Those that a take could get, and records of open transactions; `None` if a leader didn't
+    /// answer.
+    pub ready: Option<u64>,
+    /// Those that workers have.
+    pub locked: u64,
+    /// Those that wait for a retry.
+    pub delayed: u64,
+    /// Those that are dead, and not yet in the dead-letter topic.
+    pub dying: u64,
+    /// Those that were rejected or have used up their deliveries, and are finished.
+    pub dead: u64,
+    /// Those whose records were deleted before they were finished.
+    pub lost: u64,
+}
+
+impl JobCounts {
+    fn new(counts: Option<v1::JobCounts>) -> JobCounts {
+        let v1::JobCounts { ready, locked, delayed, dying, dead, lost } = counts.unwrap_or_default();
+        JobCounts { ready, locked, delayed, dying, dead, lost }
+    }
+}
+
+impl QueueDescription {
+    pub(crate) fn new(described: v1::DescribeQueueResponse) -> Result<QueueDescription, Error> {
+        let v1::QueueDefinition { queue, topics, settings: mut own } = described.definition.unwrap_or_default();
+        // A later version may have more settings.
+        own.retain(|name, _| settings::is_known(name));
+        let settings = Settings::parse(&own).map_err(invalid)?;
+        let partitions = described.partitions.into_iter().map(|one| QueuePartition {
+            topic: one.topic,
+            partition: one.partition,
+            start: Offset(one.start),
+            next: Offset(one.next),
+            jobs: JobCounts::new(one.jobs),
+            trouble: Some(one.trouble).filter(|why| !why.is_empty()),
+        });
+        Ok(QueueDescription {
+            queue,
+            topics,
+            hidden_topics: described.hidden_topics,
+            lock: settings.lock,
+            deliveries: settings.deliveries,
+            max_locked: settings.max_locked,
+            retry_delay: settings.retry_delay,
+            dead_letter: settings.dead_letter.map(|topic| topic.to_string()),
+            isolation: if settings.is_committed { Isolation::Committed } else { Isolation::Uncommitted },
+            is_full: described.full,
+            jobs: JobCounts::new(described.jobs),
+            partitions: partitions.collect(),
+        })
+    }
+}
+
+fn invalid(why: impl Into<String>) -> Error {
+    Error::rejected(ErrorCode::InvalidArgument, why)
+}

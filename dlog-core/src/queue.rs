@@ -1,0 +1,47 @@
+//! What nodes and clients share about work queues: limits, settings and receipts.
+
+mod receipt;
+pub mod settings;
+
+pub use receipt::Receipt;
+pub use settings::{Begin, Settings};
+
+use std::time::Duration;
+
+/// The `kind` of a group that is a queue.
+pub const KIND: &str = "queue";
+/// The most jobs of one take, and the most receipts of one call.
+pub const JOBS_MAX: u32 = 1_000;
+/// The most topics of one queue.
+pub const TOPICS_MAX: usize = 100;
+/// The most bytes of the reason for which a job is rejected or released.
+pub const REASON_BYTES_MAX: usize = 256;
+/// The longest delay with which a worker may release a job.
+pub const DELAY_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
+/// The longest wait of one request for jobs.
+pub const WAIT_MAX: Duration = Duration::from_secs(20);
+
+/// Checks the parts of a call that settles jobs.
+///
+/// # Errors
+/// Says which limit is exceeded.
+pub fn check_settling(receipts: usize, delay: Option<Duration>, reason: &str) -> Result<(), String> {
+    if receipts > JOBS_MAX as usize {
+        return Err(format!("there are {receipts} receipts, and one call takes {JOBS_MAX} at most"));
+    }
+    if delay.is_some_and(|delay| delay > DELAY_MAX) {
+        return Err("a job can be delayed by 7d at most".to_owned());
+    }
+    if reason.len() > REASON_BYTES_MAX {
+        return Err(format!("the reason has {} bytes, and {REASON_BYTES_MAX} are allowed", reason.len()));
+    }
+    Ok(())
+}
+
+/// Checks the number of a queue's topics.
+///
+/// # Errors
+/// If there are too many.
+pub fn check_topics(count: usize) -> Result<(), String> {
+    if count > TOPICS_MAX { Err(format!("a queue has {TOPICS_MAX} topics at most, not {count}")) } else { Ok(()) }
+}

@@ -1,0 +1,226 @@
+//! The settings of a queue. They are stored and sent as texts, with the names and defaults of
+//! Kafka's group settings.
+
+use crate::{TimestampMs, TopicName};
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+/// How long a job stays locked, in milliseconds.
+pub const LOCK: &str = "share.record.lock.duration.ms";
+/// How often a job is delivered at most.
+pub const DELIVERIES: &str = "share.delivery.count.limit";
+/// The most locked jobs of one partition.
+pub const MAX_LOCKED: &str = "share.partition.max.record.locks";
+/// The wait before a job's second delivery, in milliseconds. Kafka has no such setting.
+pub const RETRY_DELAY: &str = "share.retry.delay.ms";
+/// The topic that gets copies of dead jobs; empty for none.
+pub const DEAD_LETTER: &str = "errors.deadletterqueue.topic.name";
+/// [`COMMITTED`] or [`UNCOMMITTED`].
+pub const ISOLATION: &str = "share.isolation.level";
+/// Where the queue begins in a topic that is added; see [`Begin`].
+pub const FROM: &str = "share.auto.offset.reset";
+const RENEWS: &str = "share.renew.acknowledge.enable";
+const SESSION: &str = "share.session.timeout.ms";
+/// The pause between two heartbeats of Kafka's consumers, in milliseconds.
+pub const HEARTBEAT: &str = "share.heartbeat.interval.ms";
+const ASSIGNMENT_INTERVAL: &str = "share.assignment.interval.ms";
+const ASSIGNOR_OFFLOAD: &str = "share.assignor.offload.enable";
+
+/// Aborted records are no jobs, and those of open transactions not yet.
+pub const COMMITTED: &str = "read_committed";
+/// Every record is a job at once.
+pub const UNCOMMITTED: &str = "read_uncommitted";
+/// The longest wait before a job is tried again, unless its worker names another.
+pub const RETRY_DELAY_MAX: Duration = Duration::from_secs(3600);
+
+/// All settings with their defaults.
+pub const ALL: [(&str, &str); 12] = [
+    (LOCK, "30000"),
+    (DELIVERIES, "5"),
+    (MAX_LOCKED, "2000"),
+    (RETRY_DELAY, "0"),
+    (DEAD_LETTER, ""),
+    (ISOLATION, UNCOMMITTED),
+    (FROM, "latest"),
+    (RENEWS, "true"),
+    (SESSION, "45000"),
+    (HEARTBEAT, "5000"),
+    (ASSIGNMENT_INTERVAL, "1000"),
+    (ASSIGNOR_OFFLOAD, "true"),
+];
+
+/// What dlog's own clients get in a new queue, unless they set something else.
+pub const SAFE: [(&str, &str); 3] = [(RETRY_DELAY, "1000"), (ISOLATION, COMMITTED), (FROM, "earliest")];
+
+/// Where a queue begins in a topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Begin {
+    /// `earliest`
+    Earliest,
+    /// `latest`
+    Latest,
+    /// `@` and milliseconds since the Unix epoch.
+    At(TimestampMs),
+    /// `by_duration:` and a duration in the form of ISO 8601: so long before the topic is added.
+    Before(Duration),
+}
+
+/// Checked settings.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Settings {
+    /// See [`LOCK`].
+    pub lock: Duration,
+    /// See [`DELIVERIES`].
+    pub deliveries: u32,
+    /// See [`MAX_LOCKED`].
+    pub max_locked: u32,
+    /// See [`RETRY_DELAY`].
+    pub retry_delay: Duration,
+    /// See [`DEAD_LETTER`].
+    pub dead_letter: Option<TopicName>,
+    /// See [`ISOLATION`].
+    pub is_committed: bool,
+    /// See [`FROM`].
+    pub from: Begin,
+    /// Whether Kafka's consumers may renew locks.
+    pub renews: bool,
+    /// How long one of Kafka's consumers stays a member without a heartbeat.
+    pub session: Duration,
+    /// The pause between its heartbeats.
+    pub heartbeat: Duration,
+}
+
+/// Whether a queue has a setting of this name.
+pub fn is_known(name: &str) -> bool {
+    ALL.iter().any(|(known, _)| *known == name)
+}
+
+struct Texts<'a>(&'a BTreeMap<String, String>);
+
+impl Texts<'_> {
+    fn text(&self, name: &str) -> &str {
+        let default = || ALL.iter().find(|(known, _)| *known == name).map_or("", |(_, default)| *default);
+        self.0.get(name).map_or_else(default, |text| text.trim())
+    }
+
+    fn read<T>(&self, name: &str, allowed: &str, parse: impl Fn(&str) -> Option<T>) -> Result<T, String> {
+        parse(self.text(name)).ok_or_else(|| format!("{allowed} ({name} is {:.80})", self.text(name)))
+    }
+
+    fn number(&self, name: &str, range: RangeInclusive<u32>, allowed: &str) -> Result<u32, String> {
+        self.read(name, allowed, |text| text.parse().ok().filter(|number| range.contains(number)))
+    }
+
+    fn millis(&self, name: &str, range: RangeInclusive<u32>, allowed: &str) -> Result<Duration, String> {
+        self.number(name, range, allowed).map(|millis| Duration::from_millis(millis.into()))
+    }
+
+    fn switch(&self, name: &str) -> Result<bool, String> {
+        self.read(name, "a switch is true or false", |text| text.to_lowercase().parse().ok())
+    }
+}
+
+impl Settings {
+    /// Checks the settings that are set, and takes the defaults of the others.
+    ///
+    /// # Errors
+    /// Names the first wrong one, and what is allowed.
+    pub fn parse(own: &BTreeMap<String, String>) -> Result<Settings, String> {
+        if let Some((name, _)) = own.iter().find(|(name, value)| !is_known(name) || value.len() > 256) {
+            return Err(format!("a queue has no setting {name:.80}, or none with so long a value"));
+        }
+        let texts = Texts(own);
+        texts.read(ASSIGNMENT_INTERVAL, "an interval is a number", |text| text.parse::<i32>().ok())?;
+        texts.switch(ASSIGNOR_OFFLOAD)?;
+        let settings = Settings {
+            lock: texts.millis(LOCK, 1_000..=43_200_000, "a lock lasts 1s to 12h")?,
+            deliveries: texts.number(DELIVERIES, 2..=1_000, "a job has 2 to 1000 deliveries")?,
+            max_locked: texts.number(MAX_LOCKED, 1..=10_000, "1 to 10000 jobs of a partition can be locked")?,
+            retry_delay: texts.millis(RETRY_DELAY, 0..=3_600_000, "the retry delay is 0 to 1h")?,
+            dead_letter: texts.read(DEAD_LETTER, "dead letters need the name of a topic, or none", |text| {
+                if text.is_empty() { Some(None) } else { text.parse().ok().map(Some) }
+            })?,
+            is_committed: texts.read(ISOLATION, "the isolation is read_committed or read_uncommitted", |text| {
+                [UNCOMMITTED, COMMITTED].contains(&text).then_some(text == COMMITTED)
+            })?,
+            from: texts.read(FROM, "a queue begins at earliest, latest, @MILLISECONDS or by_duration:PT1H", begin)?,
+            renews: texts.switch(RENEWS)?,
+            session: texts.millis(SESSION, 1_000..=1_800_000, "a session lasts 1s to 30m")?,
+            heartbeat: texts.millis(HEARTBEAT, 100..=600_000, "heartbeats are 100ms to 10m apart")?,
+        };
+        // A member would be removed between two heartbeats.
+        Ok(Settings { heartbeat: settings.heartbeat.min(settings.session / 3), ..settings })
+    }
+
+    /// The wait after a job's failed delivery of this number. It doubles with each.
+    pub fn delay_after(&self, delivery: u32) -> Duration {
+        self.retry_delay.saturating_mul(2_u32.saturating_pow(delivery.saturating_sub(1))).min(RETRY_DELAY_MAX)
+    }
+}
+
+fn begin(text: &str) -> Option<Begin> {
+    match text {
+        "earliest" => Some(Begin::Earliest),
+        "latest" => Some(Begin::Latest),
+        _ if text.starts_with('@') => text[1..].parse().ok().map(|millis| Begin::At(TimestampMs(millis))),
+        _ => iso_duration(&text.strip_prefix("by_duration:")?.to_uppercase()).map(Begin::Before),
+    }
+}
+
+/// Reads `PnDTnHnMn.nS`. Each part may be missing, but not all.
+fn iso_duration(text: &str) -> Option<Duration> {
+    let all = text.strip_prefix('P').filter(|all| all.ends_with(['D', 'H', 'M', 'S']))?;
+    let (date, time) = all.split_once('T').unwrap_or((all, ""));
+    let mut seconds = 0.0;
+    for (mut rest, units) in [(date, &[('D', 86_400.0)][..]), (time, &[('H', 3_600.0), ('M', 60.0), ('S', 1.0)])] {
+        for (unit, length) in units {
+            if let Some((number, after)) = rest.split_once(*unit) {
+                seconds += length * number.parse::<f64>().ok().filter(|number| *number >= 0.0)?;
+                rest = after;
+            }
+        }
+        rest.is_empty().then_some(())?;
+    }
+    Duration::try_from_secs_f64(seconds).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn with(name: &str, value: &str) -> Result<Settings, String> {
+        Settings::parse(&[(name.to_owned(), value.to_owned())].into())
+    }
+
+    #[test]
+    fn each_number_has_its_range() {
+        let ranges =
+            [(LOCK, 1_000, 43_200_000), (DELIVERIES, 2, 1_000), (MAX_LOCKED, 1, 10_000), (RETRY_DELAY, 0, 3_600_000)];
+        for (name, least, most) in ranges {
+            let accepted = [least - 1, least, most, most + 1].map(|value: i64| with(name, &value.to_string()).is_ok());
+            assert_eq!(accepted, [false, true, true, false], "{name}");
+        }
+        assert!(with("share.lock", "1").is_err() && with(DEAD_LETTER, "a b").is_err() && with(ISOLATION, "x").is_err());
+    }
+
+    #[test]
+    fn durations_are_those_of_java() {
+        for (text, millis) in [("PT1H", 3_600_000), ("P1DT2M0.5S", 86_520_500), ("p2d", 172_800_000)] {
+            let from = with(FROM, &format!("by_duration:{text}")).map(|settings| settings.from);
+            assert_eq!(from, Ok(Begin::Before(Duration::from_millis(millis))));
+        }
+        for text in ["", "P", "PT", "P1H", "PT-1H", "P1M", "PT1S1H", "1h"] {
+            assert!(with(FROM, &format!("by_duration:{text}")).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn the_delay_doubles_up_to_an_hour() {
+        let settings = with(RETRY_DELAY, "1000").expect("it is valid");
+        assert_eq!(
+            [1, 2, 3, 13, 1_000].map(|delivery| settings.delay_after(delivery).as_secs()),
+            [1, 2, 4, 3600, 3600]
+        );
+    }
+}

@@ -1,0 +1,144 @@
+//! The requests about queues, and their answers.
+
+use super::exchange::{Buried, Exchange, Exchanged, Setter};
+use crate::request::{CommittedOffset, Partition};
+use dlog_core::TopicId;
+use dlog_core::queue::Settings;
+use std::collections::{BTreeMap, BTreeSet};
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum Request {
+    Configure(Configure),
+    /// Answered with [`Answer::Defined`].
+    Define {
+        queue: String,
+    },
+    /// Answered with [`Answer::Status`].
+    Status {
+        queue: String,
+    },
+    /// Moves starts, and forgets the jobs of those partitions. The queue gains their `topics`.
+    Seek {
+        queue: String,
+        topics: BTreeSet<String>,
+        positions: Vec<(Partition, CommittedOffset)>,
+    },
+    Exchange(Exchange),
+    /// The result of a [`Burial`](super::exchange::Burial). It gets no answer itself.
+    Buried {
+        queue: String,
+        partition: Partition,
+        id: u64,
+        result: Result<Buried, String>,
+    },
+    /// One of Kafka's consumers joins, stays or leaves.
+    Beat(Beat),
+    /// Follows a [`Beat`], with the ids and partition counts of the member's topics.
+    Assign {
+        queue: String,
+        member: String,
+        topics: BTreeMap<String, (TopicId, u32)>,
+    },
+}
+
+impl Request {
+    pub fn queue(&self) -> &str {
+        match self {
+            Request::Configure(Configure { queue, .. })
+            | Request::Define { queue }
+            | Request::Status { queue }
+            | Request::Seek { queue, .. }
+            | Request::Exchange(Exchange { queue, .. })
+            | Request::Buried { queue, .. }
+            | Request::Beat(Beat { queue, .. })
+            | Request::Assign { queue, .. } => queue,
+        }
+    }
+}
+
+/// Creates or alters a queue.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Configure {
+    pub queue: String,
+    /// Whether the node has found the queue. If that has changed, the request is refused.
+    pub exists: bool,
+    /// Whether a group without members becomes the queue.
+    pub adopts: bool,
+    /// Topics to add.
+    pub topics: BTreeSet<String>,
+    /// Where to begin in their partitions, unless the queue has a start there.
+    pub starts: Vec<(Partition, u64)>,
+    /// `None` restores a default.
+    pub settings: BTreeMap<String, Option<String>>,
+    pub setter: Setter,
+    pub is_dry_run: bool,
+}
+
+/// The heartbeat of one of Kafka's consumers. Its epochs are those of [`crate::shared`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Beat {
+    pub queue: String,
+    pub member: String,
+    pub epoch: i32,
+    pub client: String,
+    pub host: String,
+    pub rack: Option<String>,
+    /// `None` if they haven't changed.
+    pub topics: Option<BTreeSet<String>>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum Answer {
+    /// To [`Request::Configure`] and [`Request::Define`].
+    Defined(Definition),
+    Status(Status),
+    Exchanged(Exchanged),
+    /// To a [`Request::Beat`] of a member that stays: its topics.
+    Subscribed {
+        topics: BTreeSet<String>,
+        definition: Definition,
+    },
+    /// The partitions are left out if the member knows them.
+    Assigned {
+        epoch: i32,
+        partitions: Option<Vec<Partition>>,
+    },
+    Done,
+}
+
+/// What a queue reads, and how.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Definition {
+    /// By name, so that a topic that is made again stays. A partition without a start begins at 0.
+    pub topics: BTreeSet<String>,
+    /// The settings that were set.
+    pub own: BTreeMap<String, String>,
+    pub settings: Settings,
+    pub setter: Setter,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Status {
+    pub definition: Definition,
+    pub partitions: BTreeMap<Partition, Progress>,
+    /// Whether only retries are handed out.
+    pub is_full: bool,
+}
+
+/// A queue's state in one partition.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Progress {
+    pub start: u64,
+    pub next: u64,
+    /// The jobs below `next` that a take could get.
+    pub due: u64,
+    pub delayed: u64,
+    pub locked: u64,
+    pub dying: u64,
+    pub dead: u64,
+    pub lost: u64,
+    /// When jobs were last lost, in milliseconds since the Unix epoch; 0 if never.
+    pub lost_ms: i64,
+    /// Why the last burial has failed.
+    pub trouble: Option<String>,
+}

@@ -1,0 +1,184 @@
+//! [`Runs`]: the unfinished jobs of one partition that were handed out, as runs of like jobs.
+//!
+//! The driver may commit any prefix of a step's changes, and none may lose a job. So the later part
+//! of a split run is written first, and [`Runs::load`] cuts each run at the following one.
+
+use super::Step;
+use super::stored::{RunValue, State, run_key};
+use crate::request::Partition;
+use dlog_core::MonotonicTime;
+use prost::Message as _;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::time::Duration;
+
+/// About the stored bytes of a run, without the queue's name and a reason.
+const RUN_BYTES: usize = 48;
+
+/// What the jobs of a run have in common.
+#[derive(Clone, Debug)]
+pub(super) struct Jobs {
+    pub(super) deliveries: u32,
+    pub(super) state: State,
+    /// When the lock or the delay ends. It is only in memory, so a renewal writes nothing.
+    pub(super) due: MonotonicTime,
+}
+
+/// The runs in one state, by their due times and first offsets.
+#[derive(Default)]
+pub(super) struct Index {
+    order: BTreeSet<(MonotonicTime, u64)>,
+    pub(super) jobs: u64,
+}
+
+impl Index {
+    pub(super) fn earliest(&self) -> Option<MonotonicTime> {
+        self.order.first().map(|(due, _)| *due)
+    }
+
+    /// The first offsets of the runs that are due.
+    pub(super) fn due(&self, now: MonotonicTime) -> impl Iterator<Item = u64> {
+        self.order.range(..=(now, u64::MAX)).map(|(_, first)| *first)
+    }
+
+    pub(super) fn all(&self) -> impl Iterator<Item = u64> {
+        self.order.iter().map(|(_, first)| *first)
+    }
+}
+
+/// Invariants: no runs overlap; each is in the index of its state, and is counted in `bytes`.
+pub(super) struct Runs {
+    pub(super) partition: Partition,
+    /// By first offset, with the offset after the last.
+    all: BTreeMap<u64, (u64, Jobs)>,
+    pub(super) locked: Index,
+    pub(super) waiting: Index,
+    pub(super) dying: Index,
+    pub(super) bytes: usize,
+}
+
+impl Runs {
+    pub(super) fn new(partition: Partition) -> Runs {
+        Runs {
+            partition,
+            all: BTreeMap::new(),
+            locked: Index::default(),
+            waiting: Index::default(),
+            dying: Index::default(),
+            bytes: 0,
+        }
+    }
+
+    /// Takes the stored runs, and completes a step of which only a prefix was committed. Locks
+    /// start again.
+    pub(super) fn load(&mut self, step: &mut Step<'_>, stored: BTreeMap<u64, RunValue>, next: u64) {
+        let mut limit = next;
+        for (first, RunValue { length, deliveries, state }) in stored.into_iter().rev() {
+            let Some(state) = state.filter(|_| first < limit) else {
+                step.changes.push((run_key(step.queue, self.partition, first), None));
+                continue;
+            };
+            let due = match &state {
+                State::Locked(_) => step.now.monotonic.plus(step.settings.lock),
+                State::Waiting(delay) => {
+                    let rest = u64::try_from(delay.until_ms.saturating_sub(step.now.wall_ms)).unwrap_or(0);
+                    step.now.monotonic.plus(Duration::from_millis(rest.min(delay.length_ms)))
+                }
+                State::Dying(_) => MonotonicTime::default(),
+            };
+            let jobs = Jobs { deliveries, state, due };
+            match first + length <= limit {
+                true => self.link(step.queue, first..first + length, jobs),
+                false => self.put(step, first..limit, jobs),
+            }
+            limit = first;
+        }
+    }
+
+    pub(super) fn first(&self) -> Option<u64> {
+        self.all.first_key_value().map(|(first, _)| *first)
+    }
+
+    /// The run with this first offset.
+    pub(super) fn get(&self, first: u64) -> (Range<u64>, &Jobs) {
+        let (end, jobs) = &self.all[&first];
+        (first..*end, jobs)
+    }
+
+    /// The parts of runs that lie in a range, in order.
+    pub(super) fn within(&self, range: Range<u64>) -> impl Iterator<Item = (Range<u64>, &Jobs)> {
+        let from = self.all.range(..=range.start).next_back().map_or(range.start, |(first, _)| *first);
+        let runs = self.all.range(from..range.end.max(from));
+        let parts = runs.map(move |(first, (end, jobs))| (range.start.max(*first)..range.end.min(*end), jobs));
+        parts.filter(|(part, _)| !part.is_empty())
+    }
+
+    /// Adds a run where there is none.
+    pub(super) fn put(&mut self, step: &mut Step<'_>, offsets: Range<u64>, jobs: Jobs) {
+        let length = offsets.end - offsets.start;
+        let value = RunValue { length, deliveries: jobs.deliveries, state: Some(jobs.state.clone()) };
+        step.changes.push((run_key(step.queue, self.partition, offsets.start), Some(value.encode_to_vec())));
+        self.link(step.queue, offsets, jobs);
+    }
+
+    /// Gives a part of one run a new state. Without one, those jobs are finished.
+    pub(super) fn replace(&mut self, step: &mut Step<'_>, part: Range<u64>, new: Option<Jobs>) {
+        let first = *self.all.range(..=part.start).next_back().expect("the part is of a run").0;
+        let (end, old) = self.unlink(step.queue, first);
+        if part.end < end {
+            self.put(step, part.end..end, old.clone());
+        }
+        match new {
+            Some(new) => self.put(step, part.clone(), new),
+            None if first == part.start => step.changes.push((run_key(step.queue, self.partition, first), None)),
+            None => {}
+        }
+        if first < part.start {
+            self.put(step, first..part.start, old);
+        }
+    }
+
+    /// Moves the due time of a part of one run. Only a split is written.
+    pub(super) fn postpone(&mut self, step: &mut Step<'_>, part: Range<u64>, due: MonotonicTime) {
+        if self.all.get(&part.start).is_some_and(|(end, _)| *end == part.end) {
+            let (_, jobs) = self.unlink(step.queue, part.start);
+            return self.link(step.queue, part, Jobs { due, ..jobs });
+        }
+        let jobs = self.within(part.clone()).next().map(|(_, jobs)| Jobs { due, ..jobs.clone() });
+        self.replace(step, part, jobs);
+    }
+
+    pub(super) fn clear(&mut self, step: &mut Step<'_>) {
+        step.changes.extend(self.all.keys().map(|first| (run_key(step.queue, self.partition, *first), None)));
+        *self = Runs::new(self.partition);
+    }
+
+    fn link(&mut self, queue: &str, offsets: Range<u64>, jobs: Jobs) {
+        self.bytes += bytes(queue, &jobs);
+        let index = self.index(&jobs.state);
+        index.order.insert((jobs.due, offsets.start));
+        index.jobs += offsets.end - offsets.start;
+        self.all.insert(offsets.start, (offsets.end, jobs));
+    }
+
+    fn unlink(&mut self, queue: &str, first: u64) -> (u64, Jobs) {
+        let (end, jobs) = self.all.remove(&first).expect("the run exists");
+        self.bytes -= bytes(queue, &jobs);
+        let index = self.index(&jobs.state);
+        index.order.remove(&(jobs.due, first));
+        index.jobs -= end - first;
+        (end, jobs)
+    }
+
+    fn index(&mut self, state: &State) -> &mut Index {
+        match state {
+            State::Locked(_) => &mut self.locked,
+            State::Waiting(_) => &mut self.waiting,
+            State::Dying(_) => &mut self.dying,
+        }
+    }
+}
+
+fn bytes(queue: &str, jobs: &Jobs) -> usize {
+    RUN_BYTES + queue.len() + if let State::Dying(reason) = &jobs.state { reason.len() } else { 0 }
+}

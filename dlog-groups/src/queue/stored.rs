@@ -1,0 +1,126 @@
+//! The keys and values of queues. The values are protobuf.
+//!
+//! | key | value |
+//! |---|---|
+//! | `queue/` and the name | [`QueueValue`] |
+//! | `next/`, and then as `position/` | [`NextValue`] |
+//! | `run/`, the same, and the run's first offset (u64 BE) | [`RunValue`] |
+
+use super::exchange::Setter;
+use super::request::Definition;
+use crate::machine::StateView;
+use crate::request::Partition;
+use crate::state::{OFFSETS, offset_key, partition_of, split_name};
+use dlog_core::queue::Settings;
+use prost::Message as _;
+use std::collections::BTreeMap;
+
+const QUEUES: &[u8] = b"queue/";
+pub(super) const NEXTS: &[u8] = b"next/";
+pub(super) const RUNS: &[u8] = b"run/";
+
+#[derive(Clone, PartialEq, prost::Message)]
+struct QueueValue {
+    #[prost(string, repeated, tag = "1")]
+    topics: Vec<String>,
+    #[prost(btree_map = "string, string", tag = "2")]
+    settings: BTreeMap<String, String>,
+    #[prost(message, required, tag = "3")]
+    setter: Setter,
+}
+
+#[derive(Clone, Copy, PartialEq, prost::Message)]
+pub(super) struct NextValue {
+    /// The first offset that was never handed out.
+    #[prost(uint64, tag = "1")]
+    pub(super) next: u64,
+    #[prost(uint64, tag = "2")]
+    pub(super) dead: u64,
+    #[prost(uint64, tag = "3")]
+    pub(super) lost: u64,
+    #[prost(int64, tag = "4")]
+    pub(super) lost_ms: i64,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct RunValue {
+    #[prost(uint64, tag = "1")]
+    pub(super) length: u64,
+    #[prost(uint32, tag = "2")]
+    pub(super) deliveries: u32,
+    #[prost(oneof = "State", tags = "3, 4, 5")]
+    pub(super) state: Option<State>,
+}
+
+#[derive(Clone, PartialEq, prost::Oneof)]
+pub(super) enum State {
+    #[prost(message, tag = "3")]
+    Locked(Held),
+    #[prost(message, tag = "4")]
+    Waiting(Delay),
+    /// With the reason.
+    #[prost(string, tag = "5")]
+    Dying(String),
+}
+
+#[derive(Clone, Copy, PartialEq, prost::Message)]
+pub(super) struct Held {
+    #[prost(fixed64, tag = "1")]
+    pub(super) holder: u64,
+    #[prost(fixed32, tag = "2")]
+    pub(super) round: u32,
+}
+
+#[derive(Clone, Copy, PartialEq, prost::Message)]
+pub(super) struct Delay {
+    /// The wall time at which it ends.
+    #[prost(int64, tag = "1")]
+    pub(super) until_ms: i64,
+    /// Its length, which bounds the rest if a clock was wrong.
+    #[prost(uint64, tag = "2")]
+    pub(super) length_ms: u64,
+}
+
+pub(super) fn queue_key(queue: &str) -> Vec<u8> {
+    [QUEUES, queue.as_bytes()].concat()
+}
+
+pub(super) fn next_key(queue: &str, partition: Partition) -> Vec<u8> {
+    [NEXTS, &offset_key(queue, partition)[OFFSETS.len()..]].concat()
+}
+
+pub(super) fn run_key(queue: &str, partition: Partition, first: u64) -> Vec<u8> {
+    [RUNS, &offset_key(queue, partition)[OFFSETS.len()..], &first.to_be_bytes()].concat()
+}
+
+/// The queue and the partition in the key of a [`NextValue`].
+pub(super) fn next_of(key: &[u8]) -> Option<(&str, Partition)> {
+    let (queue, rest) = split_name(key.strip_prefix(NEXTS)?)?;
+    Some((queue, partition_of(rest)?))
+}
+
+/// The queue, the partition and the first offset in a run's key.
+pub(super) fn run_of(key: &[u8]) -> Option<(&str, Partition, u64)> {
+    let (queue, rest) = split_name(key.strip_prefix(RUNS)?)?;
+    let (rest, first) = rest.split_last_chunk()?;
+    Some((queue, partition_of(rest)?, u64::from_be_bytes(*first)))
+}
+
+pub(super) fn encode(Definition { topics, own, setter, .. }: Definition) -> Vec<u8> {
+    QueueValue { topics: topics.into_iter().collect(), settings: own, setter }.encode_to_vec()
+}
+
+/// All queues in a coordinator's state, by name.
+///
+/// # Errors
+/// Names a queue that can't be decoded, since another version of dlog wrote it.
+pub fn definitions(state: &impl StateView) -> Result<BTreeMap<String, Definition>, String> {
+    let decode = |(key, value): (bytes::Bytes, bytes::Bytes)| {
+        let name = String::from_utf8_lossy(&key[QUEUES.len()..]).into_owned();
+        let value = QueueValue::decode(value).map_err(|error| format!("{name}: {error}"))?;
+        let settings = Settings::parse(&value.settings).map_err(|error| format!("{name}: {error}"))?;
+        let topics = value.topics.into_iter().collect();
+        Ok((name, Definition { topics, own: value.settings, settings, setter: value.setter }))
+    };
+    state.scan(QUEUES).into_iter().map(decode).collect()
+}

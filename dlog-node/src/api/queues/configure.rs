@@ -1,0 +1,209 @@
+//! Creates, alters and describes queues. Any node forwards these calls to the coordinator's.
+
+use super::{QueueApi, dead_letters, unknown_queue};
+use crate::api::groups::finding::catalogue_for;
+use crate::api::groups::{forwarded, refusal, unexpected};
+use crate::api::lookup;
+use crate::auth::{Caller, Operation, Permission};
+use crate::base::errors::{invalid_argument, shutting_down};
+use crate::cluster::queues::{definition, survey};
+use crate::state::groups::log_of;
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::limits::{COORDINATORS, MIB};
+use dlog_core::queue::check_topics;
+use dlog_core::queue::settings::{self, DEAD_LETTER};
+use dlog_groups::GroupError;
+use dlog_groups::queue::exchange::Setter;
+use dlog_groups::queue::{Answer, Configure, Definition, Request, definitions};
+use dlog_protocol::TopicRef;
+use dlog_protocol::v1::{self, ConfigureQueueRequest, QueueDefinition, QueueMode};
+use dlog_replication::Catalogue;
+use prost::Message as _;
+
+impl QueueApi {
+    /// Creates or alters a queue.
+    ///
+    /// # Errors
+    /// `permission_denied`, and those of [`QueueApi::apply`].
+    pub async fn configure(
+        &self,
+        caller: &Caller,
+        request: ConfigureQueueRequest,
+    ) -> Result<QueueDefinition, ErrorDetail> {
+        self.groups.check(caller, Operation::Read, &request.queue, &request.topics)?;
+        let mut definition = self.apply(caller, request).await?;
+        definition.topics.retain(|topic| caller.sees_topic(topic));
+        Ok(definition)
+    }
+
+    /// As [`QueueApi::configure`], for a caller whose permissions on the queue and its topics are
+    /// checked.
+    ///
+    /// # Errors
+    /// `invalid_argument`, `unknown_topic`, `unknown_group`, `group_in_use`, `unsupported`;
+    /// `permission_denied` for the dead-letter topic; and those of the coordinator and the
+    /// partitions' leaders.
+    pub async fn apply(
+        &self,
+        caller: &Caller,
+        mut request: ConfigureQueueRequest,
+    ) -> Result<QueueDefinition, ErrorDetail> {
+        if let Some(topic) =
+            request.settings.get(DEAD_LETTER).map(|topic| topic.trim()).filter(|topic| !topic.is_empty())
+        {
+            caller.may(Permission::topic(Operation::Write, topic))?;
+        }
+        if self.groups.passes_on() {
+            request.by_admin = caller.fingerprint().is_some();
+            request.user = caller.name().to_owned();
+        }
+        check_topics(request.topics.len()).map_err(invalid_argument)?;
+        let mode = QueueMode::try_from(request.mode).map_err(|_| invalid_argument("the mode is unknown"))?;
+        match mode {
+            QueueMode::Alter => self.check_may_exist(&request.queue).await?,
+            _ => self.check_usable(&request.queue).await?,
+        }
+        if let Some(node) = self.groups.other_node(&request.queue).await? {
+            let peers = &self.context().peers;
+            return forwarded(peers.queues(node)?.configure(peers.request(request)).await);
+        }
+        loop {
+            let change = self.plan(&request, mode).await?;
+            match self.ask_here(Request::Configure(change)).await? {
+                Ok(Answer::Defined(defined)) => return Ok(definition(&request.queue, defined)),
+                Ok(_) => return Err(unexpected()),
+                // Somebody has created or deleted it meanwhile.
+                Err(GroupError::QueueExists | GroupError::UnknownGroup) => {}
+                Err(error) => return Err(refusal(&error)),
+            }
+        }
+    }
+
+    /// Checks a change against the catalogue, and finds the starts in its new topics.
+    async fn plan(&self, request: &ConfigureQueueRequest, mode: QueueMode) -> Result<Configure, ErrorDetail> {
+        let queue = &request.queue;
+        let known = match (self.ask_here(Request::Define { queue: queue.clone() }).await?, mode) {
+            (Ok(_), QueueMode::Create) => return Err(refusal(&GroupError::QueueExists)),
+            (Ok(Answer::Defined(known)), _) => Some(known),
+            (Ok(_), _) => return Err(unexpected()),
+            (Err(GroupError::UnknownGroup), QueueMode::Alter) => return Err(unknown_queue(queue)),
+            (Err(error), QueueMode::Alter) => return Err(refusal(&error)),
+            (Err(_), _) => None,
+        };
+        if let Some(name) = request.defaults.iter().find(|name| !settings::is_known(name)) {
+            return Err(invalid_argument(format!("a queue has no setting {name:.80}")));
+        }
+        let safe = settings::SAFE.iter().filter(|_| known.is_none() && !request.kafka_defaults);
+        let safe = safe.map(|(name, value)| ((*name).to_owned(), Some((*value).to_owned())));
+        let defaults = request.defaults.iter().map(|name| (name.clone(), None));
+        let own = request.settings.iter().map(|(name, value)| (name.clone(), Some(value.clone())));
+        let mut change = Configure {
+            queue: queue.clone(),
+            exists: known.is_some(),
+            adopts: !request.keeps_group,
+            topics: request.topics.iter().cloned().collect(),
+            starts: Vec::new(),
+            settings: safe.chain(defaults).chain(own).collect(),
+            setter: Setter { user: request.user.clone(), is_admin: request.by_admin },
+            is_dry_run: request.dry_run,
+        };
+        let known = known.unwrap_or_else(Definition::blank);
+        let settings = known.changed(&change).map_err(|error| refusal(&error))?.settings;
+
+        // A topic may have just been created, or altered, through another node.
+        let catalogue = catalogue_for(self.context(), self.groups.metadata(), queue, |_| false).await?;
+        let is_chosen = request.settings.contains_key(DEAD_LETTER) && !request.copied;
+        if let Some(topic) = settings.dead_letter.as_ref().filter(|_| is_chosen) {
+            dead_letters::check_topic(lookup::topic(&catalogue, &TopicRef::Name(topic.clone()))?)?;
+        }
+        let added = change.topics.difference(&known.topics).map(|name| id_of(&catalogue, name));
+        change.starts = self.starts(&catalogue, &added.collect::<Result<Vec<_>, _>>()?, &settings).await?;
+        Ok(change)
+    }
+
+    /// Describes a queue, without the topics that the caller may not see.
+    ///
+    /// # Errors
+    /// `permission_denied`, and those of [`QueueApi::describe_all`].
+    pub async fn describe(
+        &self,
+        caller: &Caller,
+        request: v1::DescribeQueueRequest,
+    ) -> Result<v1::DescribeQueueResponse, ErrorDetail> {
+        self.groups.check(caller, Operation::Describe, &request.queue, [])?;
+        let mut described = self.describe_all(request).await?;
+        let topics = &mut described.definition.get_or_insert_default().topics;
+        described.hidden_topics = topics.extract_if(.., |topic| !caller.sees_topic(topic)).count() as u32;
+        described.partitions.retain(|partition| caller.sees_topic(&partition.topic));
+        Ok(described)
+    }
+
+    /// Describes a queue, for a caller whose permission is checked.
+    ///
+    /// # Errors
+    /// `unknown_group`, the reason `not_a_queue`, `unsupported`, and those of the coordinator.
+    pub async fn describe_all(
+        &self,
+        request: v1::DescribeQueueRequest,
+    ) -> Result<v1::DescribeQueueResponse, ErrorDetail> {
+        self.check_may_exist(&request.queue).await?;
+        if let Some(node) = self.groups.other_node(&request.queue).await? {
+            let peers = &self.context().peers;
+            return forwarded(peers.queues(node)?.describe(peers.request(request)).await);
+        }
+        let queue = request.queue;
+        let asked = match request.definition_only {
+            true => Request::Define { queue: queue.clone() },
+            false => Request::Status { queue: queue.clone() },
+        };
+        match self.ask(asked).await? {
+            Answer::Defined(defined) => {
+                Ok(v1::DescribeQueueResponse { definition: Some(definition(&queue, defined)), ..Default::default() })
+            }
+            Answer::Status(status) => {
+                // Added partitions and topics that were made again have jobs too.
+                catalogue_for(self.context(), self.groups.metadata(), &queue, |_| true).await?;
+                survey(self.context(), vec![(queue, status)]).await.pop().ok_or_else(unexpected)
+            }
+            _ => Err(unexpected()),
+        }
+    }
+
+    /// A page of the queues in this node's replica of a coordinator. It needs no other node.
+    ///
+    /// # Errors
+    /// `invalid_argument` if there is no such coordinator.
+    pub async fn list_local(
+        &self,
+        caller: &Caller,
+        v1::ListLocalQueuesRequest { coordinator, after }: v1::ListLocalQueuesRequest,
+    ) -> Result<v1::ListLocalQueuesResponse, ErrorDetail> {
+        if coordinator >= COORDINATORS {
+            return Err(invalid_argument(format!(
+                "coordinator is {coordinator}, 0 to {} are allowed",
+                COORDINATORS - 1
+            )));
+        }
+        let Some(replica) = self.context().find_replica(log_of(coordinator)) else { return Ok(Default::default()) };
+        let state = self.context().groups.states.of(replica.replica);
+        let all = tokio::task::spawn_blocking(move || definitions(&*state)).await.map_err(|_| shutting_down())?;
+        let all = all.map_err(|why| ErrorDetail::rejected(ErrorCode::Internal, Stage::Storage, why))?;
+        let mut queues = Vec::new();
+        let mut bytes = 0;
+        for (queue, defined) in all.into_iter().filter(|(queue, _)| *queue > after && caller.sees_group(queue)) {
+            let mut definition = definition(&queue, defined);
+            definition.topics.retain(|topic| caller.sees_topic(topic));
+            bytes += definition.encoded_len();
+            queues.push(definition);
+            if bytes >= MIB {
+                break;
+            }
+        }
+        Ok(v1::ListLocalQueuesResponse { queues })
+    }
+}
+
+fn id_of(catalogue: &Catalogue, name: &str) -> Result<dlog_core::TopicId, ErrorDetail> {
+    let topic = lookup::topic(catalogue, &TopicRef::Name(crate::api::groups::topic_name(name)?))?;
+    if topic.name.is_reserved() { Err(invalid_argument(format!("{name} holds no jobs"))) } else { Ok(topic.topic) }
+}

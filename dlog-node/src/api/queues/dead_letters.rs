@@ -1,0 +1,241 @@
+//! Copies dead jobs to a queue's dead-letter topic. The leader of their partition reads them, and
+//! sends the copies to the leader of the same partition number there. These are the only records
+//! that nodes forward.
+
+use super::{QueueApi, decode, encode, in_time};
+use crate::api::groups::forwarded;
+use crate::api::{append, lookup};
+use crate::auth::{Operation, Permission};
+use crate::base::clock::wall_clock;
+use crate::base::errors::invalid_argument;
+use crate::shard::read::{Content, PartitionReader, Wanted};
+use crate::state::context::NodeContext;
+use bytes::Bytes;
+use dlog_core::batch::decode_records;
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::limits::MIB;
+use dlog_core::{BatchBuilder, Codec, Header, LogId, NodeId, Offset, PartitionIndex, Record, TopicId};
+use dlog_groups::message::Fate;
+use dlog_groups::queue::exchange::{Burial, Buried, Dying, Span};
+use dlog_protocol::v1::{AppendLettersRequest, QueueMessage};
+use dlog_protocol::{Isolation, TopicRef};
+use dlog_replication::catalogue::TopicInfo;
+use std::time::Duration;
+use tokio::time::{Instant, timeout, timeout_at};
+
+/// The beginning of the headers that say where a dead letter is from, as in Kafka.
+const PREFIX: &str = "__dlq.errors.";
+const READ_WITHIN: Duration = Duration::from_secs(4);
+/// Enough for the read and the append, and less than the coordinator waits.
+const BURY_WITHIN: Duration = Duration::from_secs(10);
+
+/// Checks that a topic can take dead letters.
+pub(super) fn check_topic(topic: &TopicInfo) -> Result<(), ErrorDetail> {
+    let why = match () {
+        () if topic.settings.cleanup_policy().compacts() => "it is compacted, and would keep one for each key",
+        () if topic.settings.mirrors().is_some() => "it is a mirror",
+        () if topic.name.is_reserved() => "it belongs to dlog",
+        () => return Ok(()),
+    };
+    Err(invalid_argument(format!("topic {} can't take dead letters: {why}", topic.name)))
+}
+
+/// Logs jobs that are finished without an accept or a copy.
+pub(in crate::api) fn log_given_up(context: &NodeContext, queue: &str, span: Span, fate: &Fate) {
+    let catalogue = context.catalogue();
+    let topic = catalogue.topic(TopicId(span.topic)).map_or("(deleted)", |topic| topic.name.as_str());
+    let queue = &*dlog_core::text::escape(queue);
+    let Span { index: partition, first, .. } = span;
+    let last = span.end - 1;
+    match fate {
+        Fate::Lost => tracing::warn!(queue, topic, partition, first, last, "jobs are lost: their records were deleted"),
+        Fate::Dead(reason) => {
+            tracing::warn!(queue, topic, partition, first, last, reason, "jobs are dead, and no topic keeps them");
+        }
+    }
+}
+
+impl QueueApi {
+    /// Has the leader of the jobs' partition carry out a burial.
+    pub(in crate::api) async fn bury(&self, burial: &Burial) -> Result<Buried, ErrorDetail> {
+        let span = burial.runs.first().ok_or_else(|| invalid_argument("a burial needs jobs"))?.span;
+        if self.context().catalogue().was_topic_deleted(TopicId(span.topic)) {
+            return Ok(Buried { below: u64::MAX, copied: 0, log_start: u64::MAX });
+        }
+        let Some(node) = self.other_leader(span.partition()).await? else { return self.bury_here(burial).await };
+        let peers = &self.context().peers;
+        let answer = timeout(BURY_WITHIN, peers.queue_peer(node)?.bury(peers.request(encode(burial)))).await;
+        decode(&forwarded(answer.map_err(|_| late(&format!("node {node}")))?)?)
+    }
+
+    /// Answers another node's burial.
+    ///
+    /// # Errors
+    /// Why the jobs can't be read or copied.
+    pub async fn answer_burial(&self, message: &QueueMessage) -> Result<QueueMessage, ErrorDetail> {
+        self.bury_here(&decode(message)?).await.map(|buried| encode(&buried))
+    }
+
+    async fn bury_here(&self, burial: &Burial) -> Result<Buried, ErrorDetail> {
+        let (topic, index) =
+            burial.runs.first().ok_or_else(|| invalid_argument("a burial needs jobs"))?.span.partition();
+        let catalogue = self.context().catalogue();
+        let source = lookup::topic(&catalogue, &TopicRef::Id(topic))?;
+        let target = lookup::topic(&catalogue, &TopicRef::Name(crate::api::groups::topic_name(&burial.dead_letter)?))?;
+        check_topic(target)?;
+        self.check_setter(burial, source.name.as_str())?;
+
+        let log = lookup::partition(&catalogue, source, index)?.log;
+        let mut letters = Letters {
+            burial,
+            topic: source.name.as_str(),
+            batch: BatchBuilder::new(Codec::None),
+            bytes: 0,
+            buried: Buried::default(),
+        };
+        let read = timeout_at(Instant::now() + READ_WITHIN, self.collect(log, &mut letters)).await;
+        // What could be read goes, so that only the jobs behind a damaged one wait.
+        if letters.buried.below == 0 {
+            read.unwrap_or_else(|_| Err(late("the disk or the object store")))?;
+        }
+        if !letters.batch.is_empty() {
+            let batch = letters.batch.build().map_err(|error| invalid_argument(error.to_string()))?;
+            let partition = index.0 % target.partitions;
+            in_time(self.send(AppendLettersRequest { topic_id: target.topic.0, partition, batch })).await?;
+        }
+        Ok(letters.buried)
+    }
+
+    /// Without this check, a user could drain any topic of the queue into one of its own.
+    fn check_setter(&self, Burial { setter, dead_letter, .. }: &Burial, source: &str) -> Result<(), ErrorDetail> {
+        let auth = self.context().auth();
+        if setter.is_admin || auth.is_open() {
+            return Ok(());
+        }
+        if setter.user.is_empty() {
+            let text = "the dead-letter topic was set without a login; set it again with one";
+            return Err(ErrorDetail::rejected(ErrorCode::PermissionDenied, Stage::Service, text));
+        }
+        auth.check_user(&setter.user, Permission::topic(Operation::Read, source))?;
+        auth.check_user(&setter.user, Permission::topic(Operation::Write, dead_letter))
+    }
+
+    /// Reads the jobs of a burial, until they fill a batch.
+    async fn collect(&self, log: LogId, letters: &mut Letters<'_>) -> Result<(), ErrorDetail> {
+        let isolation = if letters.burial.is_committed { Isolation::Committed } else { Isolation::Uncommitted };
+        let reader = PartitionReader::new(&self.context().leading_replica(log)?.0, isolation);
+        for run in &letters.burial.runs {
+            while letters.buried.below < run.span.end {
+                let offsets = Offset(run.span.first.max(letters.buried.below))..Offset(run.span.end);
+                let wanted = Wanted { offsets, bytes_max: MIB, is_plain: true };
+                for piece in reader.pieces(&self.splits, self.context().memory(), &wanted).await? {
+                    let mut records = match &piece.content {
+                        Content::Batch(batch) => decode_records(batch).ok(),
+                        Content::Undecodable => None,
+                        Content::Nothing | Content::Deleted => {
+                            letters.buried.below = piece.offsets.end.0;
+                            if matches!(piece.content, Content::Deleted) {
+                                letters.buried.log_start = piece.offsets.end.0;
+                            }
+                            continue;
+                        }
+                    };
+                    for offset in piece.offsets.start.0..piece.offsets.end.0 {
+                        let found = records.as_mut().and_then(|records| records.next()?.ok());
+                        if !letters.add(run, offset, found.map(|found| found.record)) {
+                            return Ok(());
+                        }
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn send(&self, request: AppendLettersRequest) -> Result<(), ErrorDetail> {
+        let peers = &self.context().peers;
+        match self.other_leader((TopicId(request.topic_id), PartitionIndex(request.partition))).await? {
+            Some(node) => forwarded(peers.queue_peer(node)?.append(peers.request(request)).await).map(drop),
+            None => self.append(request).await,
+        }
+    }
+
+    /// Appends dead letters to a partition that this node leads.
+    ///
+    /// # Errors
+    /// As for a producer's batch.
+    pub async fn append(&self, request: AppendLettersRequest) -> Result<(), ErrorDetail> {
+        let catalogue = self.context().catalogue();
+        let topic = lookup::topic(&catalogue, &TopicRef::Id(TopicId(request.topic_id)))?;
+        check_topic(topic)?;
+        let deadline = Instant::now() + super::CALL_TIMEOUT;
+        let submitted =
+            append::submit_own(self.context(), topic, PartitionIndex(request.partition), request.batch, deadline);
+        submitted?.acked().await.map(drop)
+    }
+
+    /// The node that leads a partition; `None` if that is this one.
+    async fn other_leader(&self, (topic, index): (TopicId, PartitionIndex)) -> Result<Option<NodeId>, ErrorDetail> {
+        let catalogue = self.context().catalogue();
+        let info = lookup::topic(&catalogue, &TopicRef::Id(topic))?;
+        let log = lookup::partition(&catalogue, info, index)?.log;
+        let (node, _) = self.groups.metadata().leaders(&catalogue, &[info]).await.of(log).ok_or_else(|| {
+            ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Service, format!("{}/{index} has no leader", info.name))
+        })?;
+        Ok(Some(node).filter(|node| *node != self.context().node_id()))
+    }
+}
+
+fn late(who: &str) -> ErrorDetail {
+    ErrorDetail::unknown(ErrorCode::Timeout, Stage::Service, format!("{who} didn't answer in time"))
+}
+
+/// The copies of one burial so far.
+struct Letters<'a> {
+    burial: &'a Burial,
+    topic: &'a str,
+    batch: BatchBuilder,
+    bytes: usize,
+    buried: Buried,
+}
+
+impl Letters<'_> {
+    /// Adds a job's letter, unless the batch is full. A record that no longer fits a limit with the
+    /// added headers, or can't be decoded, goes without its key, value and own headers.
+    fn add(&mut self, run: &Dying, offset: u64, record: Option<Record>) -> bool {
+        let whole = record.map(|record| self.letter(run, offset, record, &run.reason));
+        let fits = |letter: &Record| letter.check().is_ok() && fits_alone(letter);
+        let letter = whole.filter(fits).unwrap_or_else(|| {
+            let empty = Record { value: None, ..Record::new(wall_clock(), Bytes::new()) };
+            self.letter(run, offset, empty, &format!("{}; its record could not be copied", run.reason))
+        });
+        let bytes = self.batch.estimated_bytes_with(&letter);
+        if self.bytes >= MIB || self.batch.push(&letter).is_err() {
+            return false;
+        }
+        self.bytes = bytes;
+        self.buried.below = offset + 1;
+        self.buried.copied += 1;
+        true
+    }
+
+    fn letter(&self, run: &Dying, offset: u64, mut record: Record, message: &str) -> Record {
+        let added = [
+            ("topic", self.topic.to_owned()),
+            ("partition", run.span.index.to_string()),
+            ("offset", offset.to_string()),
+            ("group", self.burial.queue.clone()),
+            ("delivery.count", run.deliveries.to_string()),
+            ("message", message.to_owned()),
+        ];
+        let added = added.map(|(name, value)| Header { key: format!("{PREFIX}{name}"), value: Some(value.into()) });
+        // A job that was sent back has those of its last death.
+        record.headers.retain(|header| added.iter().all(|new| new.key != header.key));
+        record.headers.extend(added);
+        Record { timestamp: wall_clock(), ..record }
+    }
+}
+
+fn fits_alone(letter: &Record) -> bool {
+    BatchBuilder::new(Codec::None).estimated_bytes_with(letter) <= dlog_core::limits::BATCH_BYTES_MAX
+}

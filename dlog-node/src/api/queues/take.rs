@@ -1,0 +1,274 @@
+//! A take: the coordinator locks offsets, and this node reads them. What it can't deliver, it
+//! reports in a second exchange.
+
+use super::QueueApi;
+use crate::base::errors::{no_memory, shutting_down};
+use crate::shard::read::{Content, PartitionReader, Wanted};
+use crate::shard::replicas::ReplicaHandle;
+use bytes::Bytes;
+use dlog_core::Offset;
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_groups::queue::exchange::{Exchange, Exchanged, Lock, Offer, Settlement, Span, Verdict};
+use dlog_groups::request::Partition;
+use dlog_memory::Reservation;
+use dlog_protocol::Isolation;
+use futures_util::future::select_all;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep, timeout};
+
+/// A take begins no read after this time, since the locks of its jobs are running.
+const READS_BEGIN_WITHIN: Duration = Duration::from_millis(500);
+/// A partition whose read takes longer is passed over.
+const READ_WITHIN: Duration = Duration::from_secs(2);
+/// Retries become due, and locks end, without any news of the partitions.
+const ASK_EVERY: Duration = Duration::from_millis(100);
+/// How long a take goes on if all that it locks turns out to be no job.
+const SEARCH_FOR: Duration = Duration::from_secs(3);
+
+/// A partition that this node leads.
+#[derive(Clone)]
+pub struct Source {
+    /// The topic's name.
+    pub name: String,
+    pub partition: Partition,
+    pub replica: Arc<ReplicaHandle>,
+}
+
+/// A request for jobs. The caller has checked the permissions.
+pub struct Take {
+    pub queue: String,
+    pub holder: u64,
+    /// They apply first.
+    pub settlements: Vec<Settlement>,
+    /// Whether Kafka's rules apply to them. Only Kafka's clients get compressed batches.
+    pub is_kafka: bool,
+    /// With 0, it only finds out whether there are jobs.
+    pub count: u32,
+    pub bytes_max: usize,
+    pub sources: Vec<Source>,
+    pub wait: Duration,
+}
+
+/// Locked jobs with their records.
+pub struct Jobs {
+    pub lock: Lock,
+    /// A batch of exactly the lock's offsets.
+    pub batch: Bytes,
+}
+
+pub struct Taken {
+    /// The coordinator's last answer, with the refusals of its first.
+    pub answer: Exchanged,
+    /// By partition and offset.
+    pub jobs: Vec<Jobs>,
+    /// It counts the batches.
+    pub memory: Reservation,
+    /// Why there may be jobs that this take didn't get.
+    pub error: Option<ErrorDetail>,
+}
+
+impl Source {
+    fn offer(&self) -> Offer {
+        let log_start = self.replica.log_start();
+        let progress = self.replica.progress();
+        Offer {
+            name: self.name.clone(),
+            span: Span::new(self.partition, log_start.0..progress.durable_bound.0),
+            stable_end: progress.committed_bound().0,
+            hidden: self.replica.hidden_below(log_start),
+        }
+    }
+
+    /// Completes when it can offer more.
+    async fn grows(&self, offered: Offer) {
+        let mut progress = self.replica.watch();
+        let grown = progress
+            .wait_for(|now| now.durable_bound.0 > offered.span.end || now.committed_bound().0 > offered.stable_end);
+        if grown.await.is_err() {
+            std::future::pending().await
+        }
+    }
+}
+
+impl QueueApi {
+    /// Settles jobs, and takes others. It is safe to cancel: what it has locked is then given back.
+    ///
+    /// # Errors
+    /// Those of [`QueueApi::exchange`], if the first exchange fails.
+    pub async fn take(self: &Arc<Self>, take: Take) -> Result<Taken, ErrorDetail> {
+        let (mut reply, answer) = oneshot::channel();
+        let api = Arc::clone(self);
+        tokio::spawn(async move {
+            let taken = api.run(&take, &mut reply).await;
+            if let Err(Ok(taken)) = reply.send(taken) {
+                let back =
+                    taken.jobs.iter().map(|jobs| Settlement::new(jobs.lock.span, take.holder, Verdict::GiveBack));
+                api.report(&take, back.collect()).await;
+            }
+        });
+        answer.await.unwrap_or_else(|_| Err(shutting_down()))
+    }
+
+    async fn run<T>(&self, take: &Take, reply: &mut oneshot::Sender<T>) -> Result<Taken, ErrorDetail> {
+        let deadline = Instant::now() + take.wait;
+        let mut offered = Vec::from_iter(take.sources.iter().map(Source::offer));
+        let mut taken = self.search(take, take.settlements.clone()).await?;
+        let is_over = |taken: &Taken| !taken.jobs.is_empty() || take.count == 0 && taken.answer.has_jobs;
+        if is_over(&taken) || take.wait.is_zero() {
+            return Ok(taken);
+        }
+        let line = self.lines.line(&take.queue, take.sources.iter().map(|source| source.replica.log).collect());
+        let mut first = line.try_lock().ok();
+        while !is_over(&taken) {
+            let turn = async {
+                if first.is_none() {
+                    // The one before may have left jobs.
+                    return first = Some(line.lock().await);
+                }
+                let grown = take.sources.iter().zip(offered).map(|(source, offer)| Box::pin(source.grows(offer)));
+                tokio::select! {
+                    () = sleep(ASK_EVERY) => {}
+                    () = async { drop(select_all(grown).await) }, if !take.sources.is_empty() => {}
+                }
+            };
+            tokio::select! {
+                biased;
+                () = reply.closed() => break,
+                () = self.groups.closing().cancelled() => break,
+                () = tokio::time::sleep_until(deadline) => break,
+                () = turn => {}
+            }
+            offered = take.sources.iter().map(Source::offer).collect();
+            match self.search(take, Vec::new()).await {
+                Ok(later) => {
+                    taken = Taken { answer: Exchanged { refused: taken.answer.refused, ..later.answer }, ..later }
+                }
+                Err(error) => return Ok(Taken { error: Some(error), ..taken }),
+            }
+        }
+        Ok(taken)
+    }
+
+    /// Takes until it has a job, or the coordinator has none.
+    async fn search(&self, take: &Take, settlements: Vec<Settlement>) -> Result<Taken, ErrorDetail> {
+        let deadline = Instant::now() + SEARCH_FOR;
+        let mut taken = self.round(take, settlements).await?;
+        while taken.jobs.is_empty() && !taken.answer.locks.is_empty() {
+            let text = "it takes long to pass offsets that have no jobs; try again";
+            let later = match Instant::now() < deadline {
+                true => self.round(take, Vec::new()).await,
+                false => Err(ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Storage, text)),
+            };
+            match later {
+                Ok(later) => {
+                    let answer = Exchanged { refused: taken.answer.refused, ..later.answer };
+                    taken = Taken { answer, error: later.error.or(taken.error), ..later };
+                }
+                Err(error) => return Ok(Taken { error: taken.error.or(Some(error)), ..taken }),
+            }
+        }
+        Ok(taken)
+    }
+
+    async fn round(&self, take: &Take, settlements: Vec<Settlement>) -> Result<Taken, ErrorDetail> {
+        let mut error = None;
+        let mut offers = Vec::new();
+        for source in &take.sources {
+            match self.lines.failure(&take.queue, source.replica.log) {
+                Some(failure) => error = Some(failure),
+                None => offers.push(source.offer()),
+            }
+        }
+        let Take { holder, is_kafka, count, .. } = *take;
+        let exchange =
+            Exchange { queue: take.queue.clone(), settlements, is_kafka, holder, count, offers, ..Exchange::default() };
+        let mut answer = self.exchange(exchange).await?;
+        answer.locks.sort_unstable_by_key(|lock| lock.span);
+
+        let mut taken =
+            Taken { answer, jobs: Vec::new(), memory: self.context().memory().answers.reservation(), error };
+        let mut reports = Vec::new();
+        let deadline = Instant::now() + READS_BEGIN_WITHIN;
+        let mut has_room = true;
+        for mut lock in taken.answer.locks.clone() {
+            let source = take.sources.iter().find(|source| source.partition == lock.span.partition());
+            let source = source.filter(|source| self.lines.failure(&take.queue, source.replica.log).is_none());
+            if let Some(source) = source.filter(|_| has_room && Instant::now() < deadline) {
+                let read = timeout(READ_WITHIN, self.read(take, source, &mut lock, &mut taken, &mut reports)).await;
+                let read = read.unwrap_or_else(|_| Err(too_slow()));
+                has_room = read != Ok(false);
+                if let Err(mut error) = read {
+                    error.message = format!("{}/{} can't be read: {}", source.name, lock.span.index, error.message);
+                    self.lines.pass_over(&take.queue, source.replica.log, error.clone());
+                    taken.error = Some(error);
+                }
+            }
+            if !lock.span.offsets().is_empty() {
+                reports.push(Settlement::new(lock.span, holder, Verdict::GiveBack));
+            }
+        }
+        self.report(take, reports).await;
+        Ok(taken)
+    }
+
+    /// Reads the jobs of a lock, as far as they fit. `lock` keeps the rest. Returns whether more
+    /// could fit.
+    async fn read(
+        &self,
+        take: &Take,
+        source: &Source,
+        lock: &mut Lock,
+        taken: &mut Taken,
+        reports: &mut Vec<Settlement>,
+    ) -> Result<bool, ErrorDetail> {
+        let isolation = if taken.answer.is_committed { Isolation::Committed } else { Isolation::Uncommitted };
+        let reader = PartitionReader::new(&source.replica, isolation);
+        while !lock.span.offsets().is_empty() && (taken.jobs.is_empty() || taken.memory.bytes() < take.bytes_max) {
+            let offsets = Offset(lock.span.first)..Offset(lock.span.end);
+            let bytes_max = take.bytes_max.saturating_sub(taken.memory.bytes());
+            let wanted = Wanted { offsets, bytes_max, is_plain: !take.is_kafka };
+            for piece in reader.pieces(&self.splits, self.context().memory(), &wanted).await? {
+                let bytes = taken.memory.bytes() + piece.bytes();
+                let span = Span::new(source.partition, piece.offsets.start.0..piece.offsets.end.0);
+                match piece.content {
+                    Content::Batch(_) if bytes > take.bytes_max && !taken.jobs.is_empty() => return Ok(false),
+                    Content::Batch(batch) => {
+                        taken.memory.resize(bytes).await.map_err(|_| no_memory())?;
+                        reader.count_sent(
+                            std::slice::from_ref(&batch),
+                            piece.offsets.start,
+                            &self.context().metrics().consumed,
+                        );
+                        taken.jobs.push(Jobs { lock: Lock { span, ..*lock }, batch });
+                    }
+                    Content::Nothing => reports.push(Settlement::new(span, take.holder, Verdict::Skip)),
+                    // The next offer has the new log start, and so they are counted as lost.
+                    Content::Deleted => return Ok(true),
+                    Content::Undecodable => {
+                        let reason = "its batch can't be decoded".to_owned();
+                        reports.push(Settlement { reason, ..Settlement::new(span, take.holder, Verdict::Reject) });
+                    }
+                }
+                lock.span.first = span.end.min(lock.span.end);
+            }
+        }
+        Ok(lock.span.offsets().is_empty())
+    }
+
+    /// Settles jobs that reach no worker. If that fails, their locks run out.
+    async fn report(&self, take: &Take, settlements: Vec<Settlement>) {
+        if settlements.is_empty() {
+            return;
+        }
+        let exchange = Exchange { queue: take.queue.clone(), settlements, ..Exchange::default() };
+        if let Err(error) = self.exchange(exchange).await {
+            tracing::debug!(queue = take.queue, %error, "jobs that no worker has got stay locked");
+        }
+    }
+}
+
+fn too_slow() -> ErrorDetail {
+    ErrorDetail::rejected(ErrorCode::Timeout, Stage::Storage, "the disk or the object store didn't answer in time")
+}

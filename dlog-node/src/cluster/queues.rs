@@ -1,0 +1,176 @@
+//! Counts the jobs of the queues that this node coordinates, for their descriptions, metrics and
+//! health.
+
+use super::unread::{self, Place};
+use crate::base::clock::wall_clock;
+use crate::state::context::NodeContext;
+use crate::state::groups::Groups;
+use dlog_core::{Offset, text};
+use dlog_groups::queue::exchange::{Exchange, Offer, Span};
+use dlog_groups::queue::{Answer, Definition, Progress, Request, Status};
+use dlog_groups::request::Partition;
+use dlog_protocol::v1::{
+    DescribeQueueResponse, JobCounts, NodeTrouble, QueueDefinition, QueuePartition, UnreadRecords,
+};
+use dlog_replication::Catalogue;
+use dlog_replication::health::REASONS_PER_CODE_MAX;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// How long health warns of lost jobs. Their count stays.
+const LOSS_SHOWN_MS: i64 = 24 * 3_600_000;
+
+pub fn definition(queue: &str, Definition { topics, own, .. }: Definition) -> QueueDefinition {
+    QueueDefinition { queue: queue.to_owned(), topics: topics.into_iter().collect(), settings: own }
+}
+
+/// One partition of a queue's topics.
+struct Part {
+    name: String,
+    partition: Partition,
+    progress: Progress,
+    place: Place,
+}
+
+fn parts(catalogue: &Catalogue, status: &Status) -> Vec<Part> {
+    let topics = status.definition.topics.iter().filter_map(|name| catalogue.topic_by_name(name));
+    let all = topics.flat_map(|topic| catalogue.partitions_of(topic.topic).map(move |info| (topic, info)));
+    let parts = all.map(|(topic, info)| {
+        let partition = (topic.topic, info.index);
+        let progress = status.partitions.get(&partition).cloned().unwrap_or_default();
+        Part { name: topic.name.to_string(), partition, place: (info.log, Offset(progress.next)), progress }
+    });
+    parts.collect()
+}
+
+async fn ask(context: &NodeContext, request: Request) -> Option<Answer> {
+    let queue = request.queue().to_owned();
+    match context.ask_group(&queue, dlog_groups::Request::Queue(Box::new(request))).await {
+        Ok(Ok(dlog_groups::Answer::Queue(answer))) => Some(*answer),
+        _ => None,
+    }
+}
+
+async fn status(context: &NodeContext, queue: &str) -> Option<Status> {
+    let Answer::Status(status) = ask(context, Request::Status { queue: queue.to_owned() }).await? else { return None };
+    Some(status)
+}
+
+/// Describes queues, with the records that the leaders of their partitions have.
+pub async fn survey(context: &Arc<NodeContext>, mut queues: Vec<(String, Status)>) -> Vec<DescribeQueueResponse> {
+    let catalogue = context.catalogue();
+    let find = async |queues: &[(String, Status)]| {
+        let parts = queues.iter().flat_map(|(_, status)| parts(&catalogue, status));
+        unread::find(context, parts.map(|part| part.place).collect()).await
+    };
+    let mut found = find(&queues).await;
+    let mut has_moved = false;
+    for (queue, known) in &mut queues {
+        // A queue that no worker asks would never learn of what retention has deleted.
+        let offers = Vec::from_iter(parts(&catalogue, known).into_iter().filter_map(|part| overtaken(part, &found)));
+        if !offers.is_empty() {
+            ask(context, Request::Exchange(Exchange { queue: queue.clone(), offers, ..Exchange::default() })).await;
+            *known = status(context, queue).await.unwrap_or_else(|| known.clone());
+            has_moved = true;
+        }
+    }
+    if has_moved {
+        found = find(&queues).await;
+    }
+    queues.into_iter().map(|(queue, status)| describe(&queue, parts(&catalogue, &status), status, &found)).collect()
+}
+
+/// An offer that tells a queue of a log start that has passed its own.
+fn overtaken(part: Part, found: &BTreeMap<Place, UnreadRecords>) -> Option<Offer> {
+    let found = found.get(&part.place).filter(|found| found.log_start > part.progress.start)?;
+    let span = Span::new(part.partition, found.log_start..found.log_start);
+    Some(Offer { name: part.name, span, stable_end: found.log_start, hidden: found.hidden_below_start })
+}
+
+fn describe(
+    queue: &str,
+    parts: Vec<Part>,
+    status: Status,
+    found: &BTreeMap<Place, UnreadRecords>,
+) -> DescribeQueueResponse {
+    let mut sum = JobCounts { ready: Some(0), ..JobCounts::default() };
+    let mut partitions = Vec::new();
+    for Part { name, partition, progress, place } in parts {
+        let Progress { start, next, due, delayed, locked, dying, dead, lost, lost_ms, trouble } = progress;
+        let new = |found: &UnreadRecords| {
+            found.high_watermark.saturating_sub(next.max(found.log_start)).saturating_sub(found.removed)
+        };
+        let ready = found.get(&place).map(|found| due + new(found));
+        sum.ready = sum.ready.zip(ready).map(|(sum, ready)| sum + ready);
+        sum.locked += locked;
+        sum.delayed += delayed;
+        sum.dying += dying;
+        sum.dead += dead;
+        sum.lost += lost;
+        let jobs = Some(JobCounts { ready, locked, delayed, dying, dead, lost });
+        let trouble = trouble.unwrap_or_default();
+        partitions.push(QueuePartition { topic: name, partition: partition.1.0, start, next, jobs, trouble, lost_ms });
+    }
+    let definition = Some(definition(queue, status.definition));
+    DescribeQueueResponse { definition, jobs: Some(sum), partitions, full: status.is_full, hidden_topics: 0 }
+}
+
+/// Surveys all queues here, for [`Groups::queues`].
+pub async fn measure(context: &Arc<NodeContext>) {
+    let mut queues = Vec::new();
+    for listed in Groups::list_here(context, None).await.into_values().flatten().filter(|listed| listed.is_queue) {
+        queues.extend(status(context, &listed.group).await.map(|status| (listed.group, status)));
+    }
+    let described = if queues.is_empty() { Vec::new() } else { survey(context, queues).await };
+    *context.groups.described_queues.lock().expect("no holder panics") = Arc::new(described);
+}
+
+/// A warning's code, detail and next step.
+type Warning = (&'static str, String, String);
+
+/// Warnings about the queues here, as last measured.
+pub fn issues(context: &NodeContext) -> Vec<NodeTrouble> {
+    let queues = context.groups.queues();
+    let of_kind = |kind: fn(&str, &DescribeQueueResponse) -> Option<Warning>| {
+        let issues = queues.iter().filter_map(move |described| {
+            let queue = &described.definition.as_ref()?.queue;
+            let (code, detail, next) = kind(queue, described)?;
+            Some(NodeTrouble {
+                code: code.into(),
+                subject: format!("queue {}", text::escape(queue)),
+                detail,
+                next,
+                warning: true,
+            })
+        });
+        issues.take(REASONS_PER_CODE_MAX)
+    };
+    of_kind(uncopied).chain(of_kind(full)).chain(of_kind(lost)).collect()
+}
+
+fn uncopied(queue: &str, described: &DescribeQueueResponse) -> Option<Warning> {
+    let why = &described.partitions.iter().find(|partition| !partition.trouble.is_empty())?.trouble;
+    let detail = format!("{} dead jobs can't be copied to its dead-letter topic: {why}", described.jobs?.dying);
+    let alter = text::command("dlog queue alter", &[queue], "--dead-letter TOPIC");
+    Some(("queue_dead_letters_wait", detail, format!("remove that cause, or choose another topic: {alter}")))
+}
+
+fn full(queue: &str, described: &DescribeQueueResponse) -> Option<Warning> {
+    let JobCounts { delayed, dying, .. } = described.jobs.filter(|_| described.full)?;
+    let detail = format!(
+        "it hands out only retries, since its coordinator keeps too many unfinished jobs: {delayed} of its own are delayed, and {dying} dying"
+    );
+    let describe = text::command("dlog queue describe", &[queue], "");
+    Some(("queue_full", detail, format!("find out why jobs fail, and let workers finish them; {describe} counts them")))
+}
+
+fn lost(_: &str, described: &DescribeQueueResponse) -> Option<Warning> {
+    let since_ms = wall_clock().0 - LOSS_SHOWN_MS;
+    let topic = &described.partitions.iter().find(|partition| partition.lost_ms > since_ms)?.topic;
+    let detail = format!(
+        "records of topic {topic} were deleted before their jobs were finished; it has lost {} in all",
+        described.jobs?.lost
+    );
+    let next = "add workers, increase the retention, or set retention.discard=new; this warning ends a day after the last loss";
+    Some(("queue_lost_jobs", detail, next.to_owned()))
+}

@@ -1,0 +1,76 @@
+//! The services `Queues` and `QueuePeer`.
+
+use super::callers::caller;
+use super::status::respond;
+use dlog_core::error::ErrorDetail;
+use dlog_node::api::queues::QueueApi;
+use dlog_protocol::v1::queue_peer_server::QueuePeer;
+use dlog_protocol::v1::queues_server::Queues;
+use dlog_protocol::{ClusterId, v1};
+use std::sync::Arc;
+use tonic::{Request, Response, Status};
+
+type Answer<T> = Result<Response<T>, Status>;
+
+#[derive(Clone)]
+pub struct QueuesService(pub Arc<QueueApi>);
+
+impl QueuesService {
+    /// Answers a call of another node, unless that belongs to another cluster.
+    async fn for_peer<T, U>(
+        &self,
+        request: Request<T>,
+        answer: impl AsyncFnOnce(T) -> Result<U, ErrorDetail>,
+    ) -> Answer<U> {
+        let context = self.0.context();
+        let result = match ClusterId(context.cluster_id().0).check(request.metadata()) {
+            Ok(()) => answer(request.into_inner()).await,
+            Err(error) => Err(error),
+        };
+        respond(context, result)
+    }
+}
+
+#[tonic::async_trait]
+impl Queues for QueuesService {
+    async fn configure(&self, request: Request<v1::ConfigureQueueRequest>) -> Answer<v1::QueueDefinition> {
+        respond(self.0.context(), self.0.configure(&caller(&request), request.into_inner()).await)
+    }
+
+    async fn describe(&self, request: Request<v1::DescribeQueueRequest>) -> Answer<v1::DescribeQueueResponse> {
+        respond(self.0.context(), self.0.describe(&caller(&request), request.into_inner()).await)
+    }
+
+    async fn take(&self, _: Request<v1::TakeRequest>) -> Answer<v1::TakeResponse> {
+        // `calls` answers clients itself, to keep the reservation of the jobs.
+        Err(Status::unimplemented("nodes take no jobs"))
+    }
+
+    async fn settle(&self, request: Request<v1::SettleRequest>) -> Answer<v1::SettleResponse> {
+        respond(self.0.context(), self.0.settle(&caller(&request), request.into_inner()).await)
+    }
+
+    async fn list_local(&self, request: Request<v1::ListLocalQueuesRequest>) -> Answer<v1::ListLocalQueuesResponse> {
+        respond(self.0.context(), self.0.list_local(&caller(&request), request.into_inner()).await)
+    }
+}
+
+#[tonic::async_trait]
+impl QueuePeer for QueuesService {
+    async fn exchange(&self, request: Request<v1::QueueMessage>) -> Answer<v1::QueueMessage> {
+        self.for_peer(request, async |message| self.0.answer_exchange(&message).await).await
+    }
+
+    async fn bury(&self, request: Request<v1::QueueMessage>) -> Answer<v1::QueueMessage> {
+        self.for_peer(request, async |message| self.0.answer_burial(&message).await).await
+    }
+
+    async fn append(&self, request: Request<v1::AppendLettersRequest>) -> Answer<v1::AppendLettersResponse> {
+        self.for_peer(request, async |letters| self.0.append(letters).await.map(|()| v1::AppendLettersResponse {}))
+            .await
+    }
+
+    async fn locate(&self, request: Request<v1::LocateRequest>) -> Answer<v1::LocateResponse> {
+        self.for_peer(request, async |topics| Ok(self.0.locate(&topics).await)).await
+    }
+}

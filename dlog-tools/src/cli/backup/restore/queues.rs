@@ -1,0 +1,69 @@
+//! Makes the queues of a backup again. Their starts are committed offsets, and are restored before.
+
+use super::plan::TopicPlan;
+use crate::cli::backup::archive::groups::QueueFile;
+use crate::format::out;
+use dlog_client::v1::{ConfigureQueueRequest, QueueDefinition};
+use dlog_client::{Admin, Error, ErrorCode};
+use dlog_core::queue::settings::{DEAD_LETTER, FROM};
+use dlog_core::text::escape;
+use std::collections::BTreeMap;
+
+/// The restored topics, by their names in the backup.
+pub type Plans<'a> = BTreeMap<&'a str, &'a TopicPlan>;
+
+/// The cluster's own queue of this name, if it has one.
+pub async fn existing(admin: &Admin, queue: &str) -> Result<Option<QueueDefinition>, Error> {
+    match admin.queue_definition(queue).await {
+        Err(error) if matches!(error.code(), ErrorCode::UnknownGroup | ErrorCode::GroupInUse) => Ok(None),
+        found => found.map(Some),
+    }
+}
+
+/// The plans that may change a queue. A copy under another name doesn't join one that exists, whose
+/// workers would do its jobs again.
+pub fn joining<'a>(plans: &Plans<'a>, existing: Option<&QueueDefinition>) -> Plans<'a> {
+    let joins = |name: &str, plan: &TopicPlan| {
+        existing.is_none_or(|queue| plan.name == name || queue.topics.contains(&plan.name))
+    };
+    plans.iter().filter(|(name, plan)| joins(name, plan)).map(|(name, plan)| (*name, *plan)).collect()
+}
+
+/// Creates a queue, or adds the restored topics to one that `exists`, whose settings then stay.
+pub async fn restore(
+    admin: &Admin,
+    name: &str,
+    queue: &QueueFile,
+    plans: &Plans<'_>,
+    exists: bool,
+) -> Result<(), Error> {
+    let topics = Vec::from_iter(queue.topics.iter().filter_map(|topic| Some(plans.get(topic.as_str())?.name.clone())));
+    if topics.is_empty() {
+        return Ok(());
+    }
+    let mut settings = if exists { admin.queue_definition(name).await?.settings } else { queue.settings.clone() };
+    let from = settings.remove(FROM);
+    if exists {
+        settings.clear();
+    } else if let Some(topic) = settings.get_mut(DEAD_LETTER)
+        && let Some(plan) = plans.get(topic.as_str())
+    {
+        topic.clone_from(&plan.name);
+    }
+    // In a partition without a start, no job was finished.
+    settings.insert(FROM.to_owned(), "earliest".to_owned());
+    let change =
+        ConfigureQueueRequest { queue: name.to_owned(), kafka_defaults: true, copied: true, ..Default::default() };
+    match admin.configure_queue(ConfigureQueueRequest { topics, settings, ..change.clone() }).await {
+        Err(error) if error.code() == ErrorCode::GroupInUse => {
+            out::note(format!(
+                "queue {} was not restored, because a group of its name has active members",
+                escape(name)
+            ));
+            return Ok(());
+        }
+        made => made?,
+    };
+    let settings = BTreeMap::from_iter(from.map(|from| (FROM.to_owned(), from)));
+    admin.configure_queue(ConfigureQueueRequest { settings, defaults: vec![FROM.to_owned()], ..change }).await.map(drop)
+}

@@ -1,0 +1,71 @@
+//! A job has one valid lock at a time, never comes after its accept, and ends accepted or copied.
+//! Times are in nanoseconds.
+
+use std::collections::BTreeMap;
+
+/// A partition's number and an offset.
+pub type Job = (u32, u64);
+
+/// What the workers of a queue were told.
+#[derive(Debug, Default)]
+pub struct Jobs {
+    seen: BTreeMap<Job, History>,
+}
+
+#[derive(Debug, Default)]
+struct History {
+    /// By holder: until when it may rely on its lock.
+    locks: BTreeMap<u64, u64>,
+    /// When an accept was first answered.
+    accepted_at: Option<u64>,
+    /// Whether a worker has sent an accept, or the dead-letter topic has a copy.
+    is_done: bool,
+}
+
+impl Jobs {
+    /// A holder has got or renewed a lock, which lasts at least for `lock` from when it `asked`.
+    ///
+    /// # Errors
+    /// If another holder's lock is valid too, or the job was accepted before the request.
+    pub fn locked(&mut self, job: Job, holder: u64, asked: u64, lock: u64, now: u64) -> Result<(), String> {
+        let history = self.seen.entry(job).or_default();
+        if history.accepted_at.is_some_and(|at| at < asked) {
+            return Err(format!("the job {job:?} is locked for {holder} after its accept"));
+        }
+        history.locks.insert(holder, asked + lock);
+        history.locks.retain(|_, until| *until > now);
+        match history.locks.len() {
+            0 | 1 => Ok(()),
+            _ => Err(format!("the job {job:?} has two valid locks: {:?}", history.locks)),
+        }
+    }
+
+    /// A holder sends a verdict that ends its lock.
+    pub fn settling(&mut self, job: Job, holder: u64, accepts: bool) {
+        let history = self.seen.entry(job).or_default();
+        history.locks.remove(&holder);
+        history.is_done |= accepts;
+    }
+
+    /// An accept was answered.
+    pub fn accepted(&mut self, job: Job, now: u64) {
+        self.seen.entry(job).or_default().accepted_at.get_or_insert(now);
+    }
+
+    /// The dead-letter topic has a copy.
+    pub fn copied(&mut self, job: Job) {
+        self.seen.entry(job).or_default().is_done = true;
+    }
+
+    /// The coordinator says that a partition's jobs below `start` are finished.
+    ///
+    /// # Errors
+    /// If one of them was neither accepted nor copied.
+    pub fn finished(&self, partition: u32, start: u64) -> Result<(), String> {
+        let is_lost = |job: &Job| !self.seen.get(job).is_some_and(|history| history.is_done);
+        match (0..start).map(|offset| (partition, offset)).find(is_lost) {
+            Some(job) => Err(format!("the job {job:?} is finished without an accept or a copy")),
+            None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,219 @@
+//! The workers of a queue take, settle and pause. The coordinator is the real one; the queue's
+//! partitions are only ends that grow, since their leaders decide nothing.
+
+use super::{Event, Phase, World};
+use crate::checkers::jobs::{Job, Jobs};
+use crate::clients::{Answer, Asker};
+use crate::node::{Inbound, node_of};
+use crate::report::Failure;
+use crate::schedule::MILLISECOND;
+use dlog_core::queue::settings::{DEAD_LETTER, DELIVERIES, LOCK, RETRY_DELAY};
+use dlog_core::{PartitionIndex, ReplicaId, TopicId};
+use dlog_groups::queue::exchange::{Burial, Buried, Exchange, Exchanged, Offer, Settlement, Span, Verdict};
+use dlog_groups::queue::{self, Configure, Status};
+use dlog_groups::{GroupError, Request, coordinator_of};
+
+const WORKERS: usize = 5;
+const PARTITIONS: u32 = 2;
+const TOPIC: &str = "jobs";
+const LOCK_NS: u64 = 1_000 * MILLISECOND;
+const PATIENCE: u64 = 400 * MILLISECOND;
+
+#[derive(Default)]
+pub(crate) struct Workers {
+    queue: String,
+    workers: Vec<Worker>,
+    checker: Jobs,
+    attempts: u64,
+    /// Where each partition ends. It grows while faults come.
+    end: u64,
+    is_made: bool,
+    /// Whether the coordinator has said that all jobs are finished.
+    is_done: bool,
+}
+
+#[derive(Default)]
+struct Worker {
+    /// Its jobs, with their holders.
+    held: Vec<(Job, u64)>,
+    /// It repeats this until it has an answer, as a node does.
+    exchange: Option<Exchange>,
+    /// The attempt whose answer it awaits, and when it has asked.
+    awaits: Option<(u64, u64)>,
+}
+
+fn span((partition, offset): Job, length: u64) -> Span {
+    Span::new((TopicId(1), PartitionIndex(partition)), offset..offset + length)
+}
+
+fn jobs_of(span: Span) -> impl Iterator<Item = Job> {
+    span.offsets().map(move |offset| (span.index, offset))
+}
+
+impl World {
+    /// The queue has the coordinator of the first group of offsets.
+    pub(super) fn make_workers(&mut self) {
+        let coordinator = coordinator_of(&self.groups[0].group);
+        let mut names = (0..).map(|number| format!("queue-{number}"));
+        self.jobs.queue = names.find(|name| coordinator_of(name) == coordinator).unwrap_or_default();
+        for worker in 0..WORKERS {
+            self.jobs.workers.push(Worker::default());
+            self.schedule.after(MILLISECOND, Event::Work { worker });
+        }
+    }
+
+    pub(crate) fn on_work(&mut self, worker: usize) {
+        if !matches!(self.phase, Phase::Safety | Phase::Core | Phase::Healed) {
+            return;
+        }
+        let now = self.schedule.now();
+        let pauses = self.phase == Phase::Safety && self.client_random.u8(..40) == 0;
+        let most = if pauses { 3 * LOCK_NS } else { 60 * MILLISECOND };
+        self.schedule.after(self.client_random.u64(MILLISECOND..most), Event::Work { worker });
+        self.jobs.end += u64::from(self.phase == Phase::Safety && self.client_random.u8(..4) == 0);
+        if self.jobs.workers[worker].awaits.is_some_and(|(_, asked)| now < asked + PATIENCE) {
+            return;
+        }
+        self.jobs.attempts += 1;
+        let attempt = self.jobs.attempts;
+        let request = Request::Queue(Box::new(self.next_request(worker)));
+        self.jobs.workers[worker].awaits = Some((attempt, now));
+        let log = self.groups[0].log;
+        let leader = self.leader_said(log).filter(|_| self.client_random.u8(..8) > 0);
+        let node = leader.or_else(|| self.client_random.choice(self.directory.nodes_of(log)));
+        self.ask(node.unwrap_or_default(), Inbound::Group { log, asker: Asker::Worker { worker, attempt }, request });
+    }
+
+    fn next_request(&mut self, worker: usize) -> queue::Request {
+        let queue = self.jobs.queue.clone();
+        if !self.jobs.is_made {
+            let settings = [(LOCK, "1000"), (DELIVERIES, "3"), (RETRY_DELAY, "50"), (DEAD_LETTER, "dead")];
+            let settings = settings.map(|(name, value)| (name.to_owned(), Some(value.to_owned()))).into();
+            let topics = [TOPIC.to_owned()].into();
+            return queue::Request::Configure(Configure { queue, topics, settings, ..Configure::default() });
+        }
+        let exchange = match self.jobs.workers[worker].exchange.take() {
+            Some(last) => Exchange { round: last.round + 1, unanswered: last.unanswered + 1, ..last },
+            None if self.client_random.u8(..10) == 0 => return queue::Request::Status { queue },
+            None => self.draw_exchange(worker),
+        };
+        self.jobs.workers[worker].exchange = Some(exchange.clone());
+        queue::Request::Exchange(exchange)
+    }
+
+    fn draw_exchange(&mut self, worker: usize) -> Exchange {
+        let Workers { queue, workers, checker, attempts, end, .. } = &mut self.jobs;
+        let mut settlements = Vec::new();
+        workers[worker].held.retain(|(job, holder)| {
+            let verdict = match self.client_random.u8(..20) {
+                _ if self.phase != Phase::Safety => Verdict::Accept,
+                0..6 => return true,
+                6..9 => Verdict::Renew,
+                9..14 => Verdict::Release,
+                14 => Verdict::Reject,
+                _ => Verdict::Accept,
+            };
+            settlements.push(Settlement::new(span(*job, 1), *holder, verdict));
+            if verdict != Verdict::Renew {
+                checker.settling(*job, *holder, verdict == Verdict::Accept);
+            }
+            verdict == Verdict::Renew
+        });
+        let offer =
+            |partition| Offer { name: TOPIC.to_owned(), span: span((partition, 0), *end), stable_end: *end, hidden: 0 };
+        Exchange {
+            queue: queue.clone(),
+            settlements,
+            holder: *attempts,
+            count: self.client_random.u32(0..6),
+            offers: (0..PARTITIONS).map(offer).collect(),
+            ..Exchange::default()
+        }
+    }
+
+    pub(crate) fn on_worker_answer(&mut self, worker: usize, attempt: u64, answer: Answer) -> Result<(), Failure> {
+        let awaited = self.jobs.workers[worker].awaits.take_if(|(awaited, _)| *awaited == attempt);
+        let (Some((_, asked)), Answer::OfGroup(answer)) = (awaited, answer) else { return Ok(()) };
+        let checked = match answer {
+            Ok(dlog_groups::Answer::Queue(answer)) => match *answer {
+                queue::Answer::Exchanged(answer) => self.exchanged(worker, asked, &answer),
+                queue::Answer::Status(status) => self.check_status(&status),
+                _ => {
+                    self.jobs.is_made = true;
+                    Ok(())
+                }
+            },
+            Err(GroupError::QueueExists) => {
+                self.jobs.is_made = true;
+                Ok(())
+            }
+            other => Err(format!("the job queue's worker was told {other:?}")),
+        };
+        checked.map_err(|what| Failure::correctness(what).about(self.groups[0].log))
+    }
+
+    fn exchanged(&mut self, worker: usize, asked: u64, answer: &Exchanged) -> Result<(), String> {
+        let now = self.schedule.now();
+        let Workers { workers, checker, .. } = &mut self.jobs;
+        let Worker { held, exchange, .. } = &mut workers[worker];
+        let exchange = exchange.take().expect("an exchange was awaited");
+        for (number, settlement) in (0..).zip(&exchange.settlements) {
+            let job = (settlement.span.index, settlement.span.first);
+            if answer.refused.iter().any(|refused| refused.number == number) {
+                self.counts.locks_lost += 1;
+                held.retain(|one| *one != (job, settlement.holder));
+            } else if settlement.verdict() == Verdict::Accept {
+                self.counts.jobs_accepted += 1;
+                checker.accepted(job, now);
+            } else if settlement.verdict() == Verdict::Renew {
+                checker.locked(job, settlement.holder, asked, LOCK_NS, now)?;
+            }
+        }
+        for job in answer.locks.iter().flat_map(|lock| jobs_of(lock.span)) {
+            checker.locked(job, exchange.holder, asked, LOCK_NS, now)?;
+            held.push((job, exchange.holder));
+        }
+        Ok(())
+    }
+
+    fn check_status(&mut self, status: &Status) -> Result<(), String> {
+        let mut finished = 0;
+        for ((_, index), progress) in &status.partitions {
+            self.jobs.checker.finished(index.0, progress.start)?;
+            finished += progress.start;
+        }
+        self.jobs.is_done = self.phase != Phase::Safety && finished == self.jobs.end * u64::from(PARTITIONS);
+        Ok(())
+    }
+
+    pub(super) fn send_burial(&mut self, replica: ReplicaId, burial: Box<Burial>) {
+        let life = self.nodes[node_of(replica)].life;
+        self.schedule.after(self.random.u64(1..200) * MILLISECOND, Event::Bury { replica, life, burial });
+    }
+
+    /// While faults come, a burial may fail before or after its copies, or make only some of them.
+    pub(crate) fn on_bury(&mut self, replica: ReplicaId, life: u64, burial: &Burial) {
+        let luck = if self.phase == Phase::Safety { self.random.u8(..6) } else { u8::MAX };
+        let count = match luck {
+            0 => 0,
+            1 => 1,
+            _ => usize::MAX,
+        };
+        let copies = Vec::from_iter(burial.runs.iter().flat_map(|run| jobs_of(run.span)).take(count));
+        copies.iter().for_each(|job| self.jobs.checker.copied(*job));
+        self.counts.dead_letters += copies.len() as u64;
+        let result = match copies.last().filter(|_| luck != 2) {
+            Some((_, last)) => Ok(Buried { below: last + 1, copied: copies.len() as u64, log_start: 0 }),
+            None => Err("no answer".to_owned()),
+        };
+        if self.is_alive(node_of(replica), life) {
+            let partition = burial.runs[0].span.partition();
+            let request = queue::Request::Buried { queue: burial.queue.clone(), partition, id: burial.id, result };
+            self.tell_coordinator(replica, Asker::Worker { worker: 0, attempt: 0 }, Request::Queue(Box::new(request)));
+        }
+    }
+
+    pub(super) fn jobs_are_done(&self) -> bool {
+        self.jobs.workers.is_empty() || self.jobs.is_done || !self.is_owed(self.groups[0].log)
+    }
+}
