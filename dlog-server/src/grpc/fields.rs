@@ -116,7 +116,8 @@ mod tests {
     fn every_nested_or_packed_list_has_its_case() {
         let set = FileDescriptorSet::decode(FILE_DESCRIPTOR_SET).expect("valid");
         let all: Vec<_> = set.file.iter().flat_map(|file| &file.message_type).collect();
-        let services = set.file.iter().flat_map(|file| &file.service).filter(|service| service.name() != "Peer");
+        let services =
+            set.file.iter().flat_map(|file| &file.service).filter(|service| !service.name().ends_with("Peer"));
         let methods = services.flat_map(|service| &service.method);
         let found: Vec<_> = methods.flat_map(|call| hidden_lists(&all, call.input_type(), call.name(), 0)).collect();
         assert_eq!(

@@ -43,11 +43,11 @@ pub async fn serve(
     let last_had_body = &AtomicBool::new(false);
     let service = service_fn(move |request: Request<Incoming>| {
         last_had_body.store(!request.body().is_end_stream(), Ordering::Relaxed);
-        let is_safe = request.method().is_safe();
+        let may_drop = request.method().is_safe() || super::queues::is_take(request.uri().path());
         let answer = super::answer(phase(), Arc::clone(&authenticator), request);
         // hyper drops the answer's future when the client disconnects, maybe before its first poll.
         // A change that has arrived whole is made anyway, so its task starts here.
-        let answer = if is_safe { Either::Left(answer) } else { Either::Right(tokio::spawn(answer)) };
+        let answer = if may_drop { Either::Left(answer) } else { Either::Right(tokio::spawn(answer)) };
         async move {
             match answer {
                 Either::Left(answer) => Ok(answer.await),

@@ -137,6 +137,11 @@ pub async fn put(mut call: Call) -> HttpResult {
     describe(call).await.map_err(|_| Problem::timed_out(Outcome::Unknown))
 }
 
+/// A take must end with its client, or it would lock a job that nobody gets.
+pub fn is_take(path: &str) -> bool {
+    path.starts_with("/v1/queues/") && path.ends_with("/take") && path.matches('/').count() == 4
+}
+
 pub async fn take(mut call: Call) -> HttpResult {
     let count = call.query.number("count", 1..=JOBS_MAX)?.unwrap_or(1);
     let max_wait = call.query.read("max_wait", units::duration)?.unwrap_or_default();

@@ -168,7 +168,9 @@ fn a_partition_without_a_leader_stops_no_other_and_is_never_shown_as_empty() {
     assert_eq!(taken, [1, 2]);
     assert!(dlog(&cluster, "queue take q --timeout 2s").expect_code(1).stdout.is_empty());
     assert_eq!(dlog(&cluster, "queue describe q -o json").expect_code(1).json()["ready"], Value::Null);
-    dlog(&cluster, "queue create other --topic t").expect_code(1).expect_says(&["t/0", "nothing was changed"]);
+    dlog(&cluster, "queue create other --topic t --timeout 3s")
+        .expect_code(1)
+        .expect_says(&["t/0", "nothing was changed"]);
     cluster.restart(dead);
     assert_eq!(numbers(&take(&cluster, "--timeout 60s")), [0]);
     cluster.finish();

@@ -19,6 +19,10 @@ use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{self, ConfigureQueueRequest, QueueDefinition, QueueMode};
 use dlog_replication::Catalogue;
 use prost::Message as _;
+use std::time::Duration;
+
+/// How long partitions may be without a leader, as those of a topic that was just created.
+const ELECTIONS: Duration = Duration::from_secs(3);
 
 impl QueueApi {
     /// Creates or alters a queue.
@@ -117,7 +121,9 @@ impl QueueApi {
             dead_letters::check_topic(lookup::topic(&catalogue, &TopicRef::Name(topic.clone()))?)?;
         }
         let added = change.topics.difference(&known.topics).map(|name| id_of(&catalogue, name));
-        change.starts = self.starts(&catalogue, &added.collect::<Result<Vec<_>, _>>()?, &settings).await?;
+        // dlog's clients repeat the call, whereas Kafka's next heartbeat is seconds away.
+        let patience = if request.kafka_defaults { ELECTIONS } else { Duration::ZERO };
+        change.starts = self.starts(&catalogue, &added.collect::<Result<Vec<_>, _>>()?, &settings, patience).await?;
         Ok(change)
     }
 

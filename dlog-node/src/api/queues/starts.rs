@@ -19,17 +19,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long partitions may be without a leader, as those of a topic that was just created.
-const ELECTIONS: Duration = Duration::from_secs(3);
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(50);
 
 impl QueueApi {
-    /// The starts in all partitions of some topics.
+    /// The starts in all partitions of some topics. They may be without a leader for `patience`.
     pub(super) async fn starts(
         &self,
         catalogue: &Catalogue,
         topics: &[TopicId],
         settings: &Settings,
+        patience: Duration,
     ) -> Result<Vec<(Partition, u64)>, ErrorDetail> {
         let at_ms = match settings.from {
             Begin::At(time) => Some(time.0),
@@ -45,7 +44,7 @@ impl QueueApi {
         };
         let partitions = Vec::from_iter(topics.iter().flat_map(|topic| catalogue.partitions_of(*topic)));
         let mut found = BTreeMap::new();
-        let deadline = Instant::now() + ELECTIONS;
+        let deadline = Instant::now() + patience;
         let missing = |found: &BTreeMap<u64, u64>| {
             Vec::from_iter(partitions.iter().filter(|info| !found.contains_key(&info.log.0)))
         };

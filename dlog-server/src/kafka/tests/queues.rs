@@ -15,7 +15,7 @@ pub(super) fn sample(key: ApiKey, version: i16) -> Option<Bytes> {
             encode(&request.with_subscribed_topic_names(Some(vec![topic_a()])), version)
         }
         ApiKey::ShareGroupDescribe => {
-            encode(&ShareGroupDescribeRequest::default().with_group_ids(vec![group()]), version)
+            encode(&ShareGroupDescribeRequest::default().with_group_ids(vec![GroupId(text("idle"))]), version)
         }
         ApiKey::ShareFetch => {
             use share_fetch_request::{AcknowledgementBatch, FetchPartition, FetchTopic, ForgottenTopic};

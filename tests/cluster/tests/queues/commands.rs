@@ -109,7 +109,7 @@ fn a_queue_begins_where_its_topic_ended_when_it_was_added() {
 
     let lines = [1_700_000_000_000_u64, 1_700_000_060_000]
         .map(|ms| format!("{}\n", json!({"timestamp": ms, "value": ms.to_string()})));
-    cluster.dlog(["produce", "failed", "-f", "json"]).stdin(lines.concat()).ok();
+    cluster.dlog(["produce", "failed", "--format", "json"]).stdin(lines.concat()).ok();
     ok(&cluster, "queue alter q --topic failed --from @2023-11-14T22:14:00Z");
     assert_eq!(numbers(&take(&cluster, "-n 9")), [1_700_000_060_000]);
     cluster.finish();
