@@ -29,17 +29,19 @@ use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProdu
 use kafka_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
 use kafka_protocol::messages::{
     AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, AlterClientQuotasRequest, AlterConfigsRequest,
-    AlterPartitionReassignmentsRequest, AlterUserScramCredentialsRequest, ApiKey, ApiVersionsRequest,
-    ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest, CreateAclsRequest, CreatePartitionsRequest,
-    CreateTopicsRequest, DeleteAclsRequest, DeleteGroupsRequest, DeleteRecordsRequest, DeleteTopicsRequest,
-    DescribeAclsRequest, DescribeClientQuotasRequest, DescribeClusterRequest, DescribeConfigsRequest,
-    DescribeGroupsRequest, DescribeLogDirsRequest, DescribeProducersRequest, DescribeQuorumRequest,
-    DescribeTopicPartitionsRequest, DescribeTransactionsRequest, DescribeUserScramCredentialsRequest,
-    ElectLeadersRequest, EndTxnRequest, FetchRequest, FindCoordinatorRequest, HeartbeatRequest,
-    IncrementalAlterConfigsRequest, InitProducerIdRequest, JoinGroupRequest, LeaveGroupRequest, ListGroupsRequest,
-    ListOffsetsRequest, ListPartitionReassignmentsRequest, ListTransactionsRequest, MetadataRequest,
-    OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest, OffsetForLeaderEpochRequest, ProduceRequest,
-    RequestHeader, SaslAuthenticateRequest, SaslHandshakeRequest, SyncGroupRequest, TopicName, TxnOffsetCommitRequest,
+    AlterPartitionReassignmentsRequest, AlterShareGroupOffsetsRequest, AlterUserScramCredentialsRequest, ApiKey,
+    ApiVersionsRequest, ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest, CreateAclsRequest,
+    CreatePartitionsRequest, CreateTopicsRequest, DeleteAclsRequest, DeleteGroupsRequest, DeleteRecordsRequest,
+    DeleteShareGroupOffsetsRequest, DeleteTopicsRequest, DescribeAclsRequest, DescribeClientQuotasRequest,
+    DescribeClusterRequest, DescribeConfigsRequest, DescribeGroupsRequest, DescribeLogDirsRequest,
+    DescribeProducersRequest, DescribeQuorumRequest, DescribeShareGroupOffsetsRequest, DescribeTopicPartitionsRequest,
+    DescribeTransactionsRequest, DescribeUserScramCredentialsRequest, ElectLeadersRequest, EndTxnRequest, FetchRequest,
+    FindCoordinatorRequest, HeartbeatRequest, IncrementalAlterConfigsRequest, InitProducerIdRequest, JoinGroupRequest,
+    LeaveGroupRequest, ListGroupsRequest, ListOffsetsRequest, ListPartitionReassignmentsRequest,
+    ListTransactionsRequest, MetadataRequest, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest,
+    OffsetForLeaderEpochRequest, ProduceRequest, RequestHeader, SaslAuthenticateRequest, SaslHandshakeRequest,
+    ShareAcknowledgeRequest, ShareFetchRequest, ShareGroupDescribeRequest, ShareGroupHeartbeatRequest,
+    SyncGroupRequest, TopicName, TxnOffsetCommitRequest,
 };
 use kafka_protocol::protocol::{Encodable, StrBytes};
 
@@ -118,6 +120,7 @@ fn seeds() -> Vec<Vec<u8>> {
     .chain(config_seeds())
     .chain(partition_seeds())
     .chain(group_seeds())
+    .chain(queue_seeds())
     .chain(security_seeds())
     .chain(cluster_seeds())
     .chain(dropped_seeds(&create))
@@ -216,6 +219,39 @@ fn partition_seeds() -> Vec<Vec<u8>> {
         request(ApiKey::CreatePartitions, 3, &more),
         request(ApiKey::DeleteRecords, 1, &records),
         request(ApiKey::DeleteRecords, 2, &records),
+    ]
+}
+
+/// What share consumers and their tools ask.
+fn queue_seeds() -> Vec<Vec<u8>> {
+    let mut fetch = ShareFetchRequest::default().with_topics(vec![Default::default()]);
+    fetch.forgotten_topics_data.push(Default::default());
+    fetch.topics[0].partitions.push(Default::default());
+    fetch.topics[0].partitions[0].acknowledgement_batches.push(Default::default());
+    let mut acknowledge = ShareAcknowledgeRequest::default().with_topics(vec![Default::default()]);
+    acknowledge.topics[0].partitions.push(Default::default());
+    acknowledge.topics[0].partitions[0].acknowledgement_batches.push(Default::default());
+    let beat = ShareGroupHeartbeatRequest::default().with_subscribed_topic_names(Some(vec![Default::default()]));
+    let describe = DescribeShareGroupOffsetsRequest::default().with_groups(vec![Default::default()]);
+    let mut alter = AlterShareGroupOffsetsRequest::default().with_topics(vec![Default::default()]);
+    alter.topics[0].partitions.push(Default::default());
+    let delete = DeleteShareGroupOffsetsRequest::default().with_topics(vec![Default::default()]);
+    // The encoder lacks version 2, which adds bytes after the header, two null ids, and numbers.
+    let newer = |mut bytes: Vec<u8>, numbers: usize, added: &[u8]| {
+        bytes[3] = 2;
+        bytes.splice(14 + numbers..14 + numbers, added.iter().copied());
+        bytes
+    };
+    vec![
+        request(ApiKey::ShareFetch, 1, &fetch),
+        newer(request(ApiKey::ShareFetch, 1, &fetch), 24, &[0, 1]),
+        request(ApiKey::ShareAcknowledge, 1, &acknowledge),
+        newer(request(ApiKey::ShareAcknowledge, 1, &acknowledge), 4, &[1]),
+        request(ApiKey::ShareGroupHeartbeat, 1, &beat),
+        request(ApiKey::ShareGroupDescribe, 1, &ShareGroupDescribeRequest::default()),
+        request(ApiKey::DescribeShareGroupOffsets, 0, &describe),
+        request(ApiKey::AlterShareGroupOffsets, 0, &alter),
+        request(ApiKey::DeleteShareGroupOffsets, 0, &delete),
     ]
 }
 
@@ -335,6 +371,13 @@ fn check(input: &[u8]) -> bool {
         ApiKey::DescribeProducers => request.decode::<DescribeProducersRequest>().is_ok(),
         ApiKey::DescribeTransactions => request.decode::<DescribeTransactionsRequest>().is_ok(),
         ApiKey::ListTransactions => request.decode::<ListTransactionsRequest>().is_ok(),
+        ApiKey::ShareFetch => request.decode::<ShareFetchRequest>().is_ok(),
+        ApiKey::ShareAcknowledge => request.decode::<ShareAcknowledgeRequest>().is_ok(),
+        ApiKey::ShareGroupHeartbeat => request.decode::<ShareGroupHeartbeatRequest>().is_ok(),
+        ApiKey::ShareGroupDescribe => request.decode::<ShareGroupDescribeRequest>().is_ok(),
+        ApiKey::DescribeShareGroupOffsets => request.decode::<DescribeShareGroupOffsetsRequest>().is_ok(),
+        ApiKey::AlterShareGroupOffsets => request.decode::<AlterShareGroupOffsetsRequest>().is_ok(),
+        ApiKey::DeleteShareGroupOffsets => request.decode::<DeleteShareGroupOffsetsRequest>().is_ok(),
         other => panic!("{other:?} is answered and has no place here"),
     }
 }
