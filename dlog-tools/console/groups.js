@@ -8,7 +8,8 @@ import { chart, plotColumn } from "./plot.js";
 import { seek } from "./seek.js";
 import { topicHead } from "./topics.js";
 
-const phase = (group) => state({ stable: "good", empty: "quiet" }[group.state] ?? "warn", group.state === "empty" ? "no reader" : group.state);
+// A queue's workers need not be members.
+const phase = (group) => group.protocol === "queue" ? "queue" : state({ stable: "good", empty: "quiet" }[group.state] ?? "warn", group.state === "empty" ? "no reader" : group.state);
 
 // The lag's trend in the last minute. It fluctuates even if the consumer keeps up.
 function trend(recent = [], now) {
@@ -71,13 +72,23 @@ function memberCells(member) {
   return [memberName(member), visible(has), has === gets ? "–" : visible(gets)];
 }
 
+const JOBS = ["Ready", "Locked", "Delayed", "Dying", "Dead", "Lost"];
+
+// A queue's lag counts finished jobs too, so these figures replace it.
+const jobFigures = (queue) => JOBS.map((name) => figure(name, count(queue[name.toLowerCase()])));
+
+async function withJobs(name) {
+  // In a path, a proxy would decode the slash of "a/b", and the browser would drop "..".
+  const found = await ask("group", { name });
+  return { ...found, queue: found.protocol === "queue" && await ask("queue", { name }) };
+}
+
 export const group = (query, name) => ({
   title: name,
   every: () => 10000,
-  // In a path, a proxy would decode the slash of "a/b", and the browser would drop "..".
-  load: () => Promise.all([ask("group", { name }), hasRole("viewer") && ask("recent", { group: name })]),
+  load: () => Promise.all([withJobs(name), hasRole("viewer") && ask("recent", { group: name })]),
   draw([found, recent]) {
-    const { members, lag, unstarted = [] } = found;
+    const { members, lag, queue, unstarted = [] } = found;
     const positions = [...found.positions, ...unstarted].sort((a, b) => a.topic.localeCompare(b.topic) || a.partition - b.partition);
     const readers = new Map(members.map((member) => [member.member, memberName(member)]));
     const rows = positions.slice(Number(query.skip) || 0).slice(0, ROWS).map((at) => [
@@ -88,9 +99,9 @@ export const group = (query, name) => ({
     const movable = [...new Set(positions.map((at) => at.topic))].filter((topic) => may("read", topic));
     return [
       heading(visible(name), movable.length > 0 && button("Reset offsets", () => seek(name, movable))),
-      h("dl.figures", {},
+      h("dl.figures", {}, queue ? jobFigures(queue) : [
         figure("State", phase(found)), figure("Members", count(members.length)),
-        figure("Records behind", [count(lag), " ", trend(recent.lag, lag)]), figure("Oldest unread", lag ? age(oldest) : "–")),
+        figure("Records behind", [count(lag), " ", trend(recent.lag, lag)]), figure("Oldest unread", lag ? age(oldest) : "–")]),
       recent && h("dl.figures.alone", {}, chart("Records behind over time", { ...recent, lag: [...recent.lag, lag] }, "lag", count)),
       rows.length ? table("Positions", ["Partition:name", "Read by:name.extra", "Position:number.extra", "End:number.extra", "Behind:number", "Oldest:number"], rows)
         : empty("It has no position yet"),

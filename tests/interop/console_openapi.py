@@ -25,6 +25,7 @@ class OpenApi(unittest.TestCase):
         dlog(self.nodes.servers, "topic", "create", "greetings")
         dlog(self.nodes.servers, "produce", "greetings", stdin=b"hello\n")
         dlog(self.nodes.servers, "consume", "greetings", "--group", "billing")
+        dlog(self.nodes.servers, "queue", "create", "thumbnails", "--topic", "greetings")
         # A timeout of 1 ms is rightly answered with 503, and topics of 10,000 partitions take long.
         (self.nodes.folder / "schemathesis.toml").write_text('[parameters]\ntimeout = "30s"\ndry_run = "true"\n')
         checks = "not_a_server_error,status_code_conformance,content_type_conformance,response_headers_conformance"

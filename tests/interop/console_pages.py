@@ -153,6 +153,14 @@ class Tour(InBrowser):
         browser.expect("The offsets are reset")
         self.assertEqual(len(dlog(nodes.servers, "consume", "orders", "--group", "billing").splitlines()), 3)
 
+        dlog(nodes.servers, "queue", "create", "packing", "--topic", "orders", "--lock", "1h")
+        dlog(nodes.servers, "queue", "take", "packing")
+        browser.open(f"{page}/groups/packing")
+        browser.expect("Ready", "Locked")
+        figures = "return [...document.querySelectorAll('dl.figures:not(.alone) dd')].map((one) => one.textContent)"
+        self.assertEqual(browser.run(figures), ["3", "1", "0", "0", "0", "0"])
+        browser.look("queue")
+
         browser.open(f"{page}/topics/orders/settings")
         browser.click("button[aria-label='Edit retention.ms']")
         browser.run("document.querySelector('input[name=value]').value = '7d'")
