@@ -46,7 +46,7 @@ WITH_OPTIMISED = DLOG_BIN=$$(realpath "$(TARGET)/$(PROFILE)/dlog")
 .PHONY: demo test test-all build check lint lint-sources dist notices package bench docs interop kafka console compose helm crates
 .PHONY: sql sql-dist sql-test bench-sql
 .PHONY: optimised release-check simulator state-store install-test fresh-machine slow full chaos soak lifecycle tiering sim sim-many mutants fuzz fuzz-corpus
-.PHONY: sql-judge bench-storage bench-compaction bench-transactions bench-groups bench-mirror bench-kv histories bench-features console-load setup map help help-all
+.PHONY: sql-judge bench-storage bench-compaction bench-transactions bench-groups bench-mirror bench-kv bench-queues histories bench-features console-load setup map help help-all
 
 ##@ Main commands
 
@@ -234,6 +234,9 @@ bench-mirror: optimised ## measure dlog mirror beside MirrorMaker 2 (needs Java 
 
 bench-kv: optimised ## measure tables beside etcd and NATS KV (needs both, and Go), and an index's rebuild
 	$(WITH_OPTIMISED) scripts/interop.sh --measure tables $(BENCH)
+
+bench-queues: optimised ## measure queues beside Kafka and NATS JetStream (needs Java, Maven, Go and nats-server)
+	$(WITH_OPTIMISED) scripts/interop.sh --measure queues $(BENCH)
 
 bench-features: optimised ## measure filters, ids, encryption, erasure and backup (needs jq and DLOG_FLIGHTS)
 	DLOG_TEST_FULL=1 $(WITH_OPTIMISED) \

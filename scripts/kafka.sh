@@ -8,7 +8,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 scripts/setup.sh --clients
-parts=(clients examples librdkafka go-suites differential tools logins mirror streams shared flink kafkajs)
+parts=(clients examples librdkafka go-suites differential tools logins mirror streams shared queues flink kafkajs)
 folder=$PWD/target/kafka
 logging=org.slf4j:slf4j-simple:1.7.36
 export DLOG_KAFKA_LONG=1
@@ -78,6 +78,11 @@ part_kafkajs() {
 part_shared() {
     DLOG_JAVA_CLIENTS=$(scripts/java-client.sh 4.3.0) DLOG_KAFKA_GO=$(scripts/kafka-go.sh) \
         scripts/interop.sh long_shared_groups.py
+}
+
+part_queues() {
+    DLOG_JAVA_CLIENTS=$(scripts/java-client.sh 4.3.0) DLOG_KAFKA_GO=$(scripts/kafka-go.sh) \
+        scripts/interop.sh long_queues.py
 }
 
 part_flink() {

@@ -21,15 +21,38 @@ def fields(versions="0+", **kinds):
     return [{"name": name, "type": kind, "versions": versions} for name, kind in kinds.items()]
 
 
-# kafka-python doesn't describe ConsumerGroupHeartbeat and ConsumerGroupDescribe.
+def each(name, *inner):
+    return {**fields(**{name: "[]Each"})[0], "fields": inner}
+
+
+# kafka-python doesn't describe the requests of shared groups and of queues.
 HEARTBEAT = [
     *fields(GroupId="string", MemberId="string", MemberEpoch="int32", InstanceId="string", RackId="string"),
     *fields(RebalanceTimeoutMs="int32", SubscribedTopicNames="[]string"),
     *fields("1+", SubscribedTopicRegex="string"),
     *fields(ServerAssignor="string"),
-    {**fields(Topics="[]Topic")[0], "fields": fields(TopicId="uuid", Partitions="[]int32")},
+    each("Topics", *fields(TopicId="uuid", Partitions="[]int32")),
 ]
 OWN = {68: HEARTBEAT, 69: fields(GroupIds="[]string", IncludeAuthorizedOperations="bool")}
+SESSION = fields(GroupId="string", MemberId="string", ShareSessionEpoch="int32")
+ACKS = each("AcknowledgementBatches", *fields(FirstOffset="int64", LastOffset="int64", AcknowledgeTypes="[]int8"))
+ACKED = each("Topics", *fields(TopicId="uuid"), each("Partitions", *fields(PartitionIndex="int32"), ACKS))
+STARTS = each("Partitions", *fields(PartitionIndex="int32", StartOffset="int64"))
+OWN |= {
+    76: fields(GroupId="string", MemberId="string", MemberEpoch="int32", RackId="string", Topics="[]string"),
+    77: OWN[69],
+    78: [
+        *SESSION,
+        *fields(MaxWaitMs="int32", MinBytes="int32", MaxBytes="int32", MaxRecords="int32", BatchSize="int32"),
+        *fields("2+", ShareAcquireMode="int8", IsRenewAck="bool"),
+        ACKED,
+        each("ForgottenTopicsData", *fields(TopicId="uuid", Partitions="[]int32")),
+    ],
+    79: [*SESSION, *fields("2+", IsRenewAck="bool"), ACKED],
+    90: [each("Groups", *fields(GroupId="string"), each("Topics", *fields(TopicName="string", Partitions="[]int32")))],
+    91: [*fields(GroupId="string"), each("Topics", *fields(TopicName="string"), STARTS)],
+    92: [*fields(GroupId="string"), each("Topics", *fields(TopicName="string"))],
+}
 REQUESTS = {key: {"type": "request", "flexibleVersions": "0+", "fields": own} for key, own in OWN.items()}
 REQUESTS |= {request["apiKey"]: request for request in descriptions()}
 

@@ -116,7 +116,7 @@ class Shared(unittest.TestCase):
             return admin.describe_configs([group])[group].result(TIMEOUT)[name].value
 
         self.assertEqual([alter(value) for value in ("1", "1800001", "soon")], ["INVALID_CONFIG"] * 3)
-        self.assertEqual(alter("20000", setting="share.record.lock.duration.ms"), "INVALID_CONFIG")
+        self.assertEqual(alter("20000", setting="streams.session.timeout.ms"), "INVALID_CONFIG")
         self.assertEqual(alter("20000", group="other"), "GROUP_AUTHORIZATION_FAILED")
         self.assertIsNone(alter("15000"))
         nodes.until(lambda: shown() == "15000", "the timeout reads back")

@@ -224,20 +224,25 @@ class Open(Tools):
             "streams-groups @ --describe --group s",
         ]:
             self.tool(line, "UnsupportedVersionException|does not support", code=1)
-        for line in ["cluster unregister @ --id 3", "share-groups @ --describe --group s"]:
-            self.tool(line, "does not support")
+        self.tool("cluster unregister @ --id 3", "does not support")
         empty = self.nodes.folder / "empty.properties"
         empty.touch()
         self.tool(f"delegation-tokens @ --describe --command-config {empty}", "does not support", code=1)
 
-    def test_share_consumers_get_an_error(self):
+    def test_share_groups_are_queues(self):
         self.topic("queue")
-        for line in [
-            "console-share-consumer @ --topic queue",
-            "share-consumer-perf-test @ --topic queue --num-records 1",
-            "verifiable-share-consumer @ --topic queue --group-id s",
-        ]:
-            self.endless(line, "does not support the share group protocol")
+        for group in "s", "perf", "verified":
+            self.tool(f"configs @ --alter --group {group} --add-config share.auto.offset.reset=earliest", "Completed")
+        self.tool("console-share-consumer @ --topic queue --group s --max-messages 10", "0\n1\n.*9\n")
+        self.tool("share-groups @ --list", r"\bs\n")
+        self.tool("share-groups @ --describe --group s", r"s\s+queue\s+0\s+10\s+0")
+        self.tool("share-groups @ --describe --group s --state", "Empty")
+        self.tool("share-groups @ --reset-offsets --group s --topic queue --to-earliest --execute", r"queue\s+0\s+0")
+        self.assertEqual(json.loads(self.dlog("queue describe s -o json"))["ready"], 10)
+        self.tool("share-groups @ --delete-offsets --group s --topic queue", "Successful")
+        self.tool("share-groups @ --delete --group s", "was successful")
+        self.tool("share-consumer-perf-test @ --topic queue --group perf --num-records 10", r", 10, ")
+        self.endless("verifiable-share-consumer @ --topic queue --group-id verified", "offsets_acknowledged")
 
 
 class DeadNode(Tools):

@@ -13,9 +13,9 @@ class Known:
 
 CLUSTER = [
     Known(
-        "Share groups and streams groups are missing.",
-        "Their requests are not implemented, and ApiVersions does not list them.",
-        "cluster.versions/all/ApiKeys/(*Share*|StreamsGroup*): * -> absent",
+        "Streams groups and the requests of a share coordinator are missing.",
+        "Streams uses classic groups here, and only Kafka's brokers send the others.",
+        "cluster.versions/all/ApiKeys/(*ShareGroupState*|StreamsGroup*): * -> absent",
     ),
     Known(
         "There are no requests for delegation tokens, log directories, features and KRaft membership.",
@@ -37,7 +37,8 @@ CLUSTER = [
         "cluster.versions/all/ApiKeys/(CreateTopics: 2-7 -> 0-7|DeleteTopics: 1-6 -> 0-6)",
     ),
     Known(
-        "The only features are `dlog.level` and `transaction.version`, and the quorum's listener is called `PEER`.",
+        "The only features are `dlog.level`, `share.version` and `transaction.version`, and the quorum's "
+        "listener is called `PEER`.",
         "Kafka's other features and its controller listener describe parts that dlog does not have.",
         "cluster.versions/all/(Supported|Finalized)Features/(*.version: * -> absent|dlog.level: absent -> *)",
         "cluster.versions/all/SupportedFeatures/transaction.version(: absent -> *|/MinVersion: 0 -> 2)",
@@ -188,8 +189,8 @@ TOPICS = [
     ),
     Known(
         "Only topics and groups have settings that can be changed.",
-        "A group has only `consumer.session.timeout.ms`, and nodes take theirs at the start. Loggers and client "
-        "metrics have none, and ListConfigResources is missing.",
+        "A group has `consumer.session.timeout.ms` and those of queues, and nodes take theirs at the start. Loggers "
+        "and client metrics have none, and ListConfigResources is missing.",
         "configs.(replace|change)/broker/*/ErrorCode: 0 -> 42",
         "configs.describe/(loggers|client metrics)/*/ErrorCode: 0 -> 42",
         "cluster.versions/all/ApiKeys/ListConfigResources: * -> absent",
@@ -262,6 +263,31 @@ GROUPS = [
         "A static leader that restarts is told no leader before JoinGroup 9.",
         "Kafka tells it its former id. Either keeps it from assigning partitions again.",
         'membership.static_members/restart/Leader: <a> -> ""',
+    ),
+]
+
+QUEUES = [
+    Known(
+        "A take gets at most `MaxRecords` in either mode.",
+        "Kafka rounds up to whole batches by default, and so locks jobs that other workers could have.",
+        "queues.renewals/one of a batch: 2/1 3/1 4/1 -> 2/1",
+    ),
+    Known(
+        "To release or renew a finished job gets `INVALID_RECORD_STATE`, as does any verdict on a future one.",
+        "The worker has no lock on it. Kafka says nothing of the first, and `INVALID_REQUEST` of the second.",
+        "queues.(verdicts/released twice|renewals/of an accepted job): allowed -> 121",
+        "queues.verdicts/beyond the end: 42 -> 121",
+    ),
+    Known(
+        "Overlapping acknowledgements get `INVALID_REQUEST`, and an unknown topic `UNKNOWN_TOPIC_ID`.",
+        "Kafka answers `INVALID_RECORD_STATE` and `UNKNOWN_SERVER_ERROR`.",
+        "queues.bad_acknowledgements/overlapping*: *121 -> *42",
+        "queues.sessions/unknown topic: error -1 -> error 100",
+    ),
+    Known(
+        "The answer to an acknowledgement names no leader.",
+        "Any node takes it. Kafka names the broker 0 when there is nothing to say.",
+        "queues.*/CurrentLeader/(LeaderId: 0|LeaderEpoch: <epoch>) -> -1",
     ),
 ]
 
@@ -413,6 +439,7 @@ SECTIONS = {
     "Records": RECORDS,
     "Topics and settings": TOPICS,
     "Consumer groups": GROUPS,
+    "Share groups": QUEUES,
     "Transactions": TRANSACTIONS,
     "Security": SECURITY,
 }

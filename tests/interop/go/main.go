@@ -3,6 +3,7 @@
 //	client LIBRARY write TOPIC NAME=VALUE…
 //	client LIBRARY read TOPIC START COUNT NAME=VALUE…
 //	client LIBRARY member TOPIC GROUP NAME=VALUE…
+//	client franz-go worker TOPIC QUEUE NAME=VALUE…
 //
 // A member prints the partition and offset of each record, commits, and leaves when standard input ends.
 package main
@@ -90,8 +91,10 @@ func main() {
 			end()
 		}()
 		client.member(until, topic, words[0], func(partition int, offset int64) { fmt.Println(partition, offset) })
+	case "worker":
+		franz{given}.work(topic, words[0])
 	default:
-		log.Fatalf("unknown command %q: use write, read or member", verb)
+		log.Fatalf("unknown command %q: use write, read, member or worker", verb)
 	}
 }
 

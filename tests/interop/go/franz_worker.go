@@ -1,0 +1,49 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"log"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// A worker of a queue, with the rules and lines of long_queues.py.
+func (f franz) work(topic, queue string) {
+	var failed atomic.Bool
+	client := f.connect(
+		kgo.ConsumeTopics(topic), kgo.ShareGroup(queue), kgo.ShareMaxRecords(5),
+		kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
+			if !results.Ok() {
+				failed.Store(true)
+			}
+		}),
+	)
+	for {
+		fetches := client.PollFetches(context.Background())
+		if err := fetches.Err(); err != nil {
+			log.Print(err)
+		}
+		got, jobs := time.Now().UnixMilli(), fetches.Records()
+		time.Sleep(20 * time.Millisecond)
+		ends, lines := time.Now().UnixMilli(), ""
+		for _, job := range jobs {
+			verdict := kgo.AckRelease
+			if wanted := int32(job.Value[0] - '0'); wanted == 0 {
+				verdict = kgo.AckReject
+			} else if job.DeliveryCount() >= wanted {
+				verdict = kgo.AckAccept
+			}
+			line := fmt.Sprintln(job.Partition, job.Offset, job.DeliveryCount(), got, ends)
+			fmt.Print("held ", line)
+			lines += "settled " + line
+			job.Ack(verdict)
+		}
+		check(client.FlushAcks(context.Background()))
+		if !failed.Swap(false) {
+			fmt.Print(lines)
+		}
+	}
+}
