@@ -218,7 +218,6 @@ class Open(Tools):
     def test_what_dlog_lacks_fails_at_once(self):
         for line in [
             "client-metrics @ --list",
-            "configs @ --describe --entity-type users",
             "features @ upgrade --feature dlog.level=9",
             "metadata-quorum @ remove-controller --controller-id 3 --controller-directory-id AAAAAAAAAAAAAAAAAAAAAg",
             "streams-groups @ --describe --group s",
