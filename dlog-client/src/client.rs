@@ -369,7 +369,7 @@ impl Client {
                         last = Some(tries.judge(error)?);
                     }
                 }
-                if deadline.has_passed() {
+                if tries.is_too_late(deadline) {
                     break;
                 }
             }

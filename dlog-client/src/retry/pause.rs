@@ -1,10 +1,20 @@
 //! The wait before the next attempt, on the runtime's clock.
 
-use super::{Next, Tries};
+use super::{Next, Retry, Tries};
 use crate::deadline::Deadline;
 use crate::error::Error;
+use std::time::Duration;
+
+/// A change is not tried again with less time than this.
+const CHANGE_TIME_MIN: Duration = Duration::from_millis(100);
 
 impl Tries {
+    /// Whether no further attempt may begin. A change that the deadline cuts short has an unknown
+    /// outcome, although all attempts before it were refused.
+    pub(crate) fn is_too_late(&self, deadline: Deadline) -> bool {
+        deadline.has_passed() || (self.retry != Retry::Always && deadline.remaining(CHANGE_TIME_MIN) < CHANGE_TIME_MIN)
+    }
+
     /// Waits before the next attempt; `error` is the error of the latest attempt.
     ///
     /// # Errors
@@ -23,6 +33,10 @@ impl Tries {
         let (next, wait) = self.next(&error, hinted);
         tracing::debug!(what, %error, ?next, ?wait, "tried again");
         deadline.sleep(wait).await;
+        if self.retry != Retry::Always && self.is_too_late(deadline) {
+            deadline.sleep(CHANGE_TIME_MIN).await;
+            return Err(self.too_late(error, what));
+        }
         self.earlier = Some(error);
         Ok(next)
     }
@@ -31,12 +45,19 @@ impl Tries {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::retry::Retry;
     use dlog_core::{ErrorCode, ErrorDetail, Stage};
-    use std::time::Duration;
 
     fn rejected(code: ErrorCode) -> Error {
         Error::new(ErrorDetail::rejected(code, Stage::Service, "said"))
+    }
+
+    #[tokio::test]
+    async fn a_refused_change_gets_no_attempt_that_the_deadline_would_cut_short() {
+        for retry in [Retry::IfRejected, Retry::Patiently] {
+            let (mut tries, soon) = (Tries::new(retry, 1), Deadline::after(CHANGE_TIME_MIN / 2));
+            let error = tries.pause(rejected(ErrorCode::NoLeader), false, "it", soon).await.expect_err("too late");
+            assert_eq!((error.code(), error.outcome()), (ErrorCode::Timeout, dlog_core::Outcome::Rejected));
+        }
     }
 
     #[tokio::test]
