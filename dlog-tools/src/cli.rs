@@ -27,6 +27,7 @@ pub mod placement;
 pub mod produce;
 pub mod progress;
 pub mod queue;
+pub mod queue_losses;
 pub mod runtime;
 pub mod signals;
 pub mod similar;

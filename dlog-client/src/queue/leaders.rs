@@ -40,6 +40,8 @@ struct Known {
 pub(super) struct Route {
     topics: Vec<String>,
     partitions: u32,
+    /// The name of a partition without a leader.
+    pub(super) leaderless: Option<String>,
     /// By address: how many partitions it leads. There is at least one address.
     led: BTreeMap<String, u32>,
     found_at: Instant,
@@ -51,12 +53,6 @@ pub(super) struct Waits {
     /// Each ends with its address, and whether a take is due.
     calls: JoinSet<(String, bool)>,
     asked: BTreeSet<String>,
-}
-
-impl Route {
-    pub(super) fn has_all_leaders(&self) -> bool {
-        self.led.values().sum::<u32>() == self.partitions
-    }
 }
 
 impl Leaders {
@@ -99,13 +95,16 @@ impl Queue {
         };
         // A topic that was deleted isn't in the answer.
         let existing = self.client.metadata(request, deadline).await?.topics;
-        let mut route = Route { topics, partitions: 0, led: BTreeMap::new(), found_at: Instant::now() };
+        let mut route =
+            Route { topics, partitions: 0, leaderless: None, led: BTreeMap::new(), found_at: Instant::now() };
         for found in existing {
             let topic = self.client.topic(&topic_name(&found.name)?, false, deadline).await?;
             for partition in (0..topic.partitions.len() as u32).map(PartitionIndex) {
                 route.partitions += 1;
                 if let Some(leader) = topic.route(partition)?.leader.and_then(|leader| self.client.node_by_id(leader)) {
                     *route.led.entry(leader.address).or_default() += 1;
+                } else {
+                    route.leaderless = Some(format!("{}/{}", found.name, partition.0));
                 }
             }
         }

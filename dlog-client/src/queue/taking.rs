@@ -12,14 +12,21 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
+const WHAT: &str = "taking jobs";
+
 impl Queue {
     /// Returns no job only if the leaders of all partitions have none.
     pub(super) async fn take_now(&self, count: u32) -> Result<Vec<TakenJob>, Error> {
         let deadline = self.client.deadline();
         let mut tries = Tries::new(Retry::Always, random_seed());
+        let mut earlier = None;
         loop {
-            let route = self.route(deadline).await?;
-            let mut failure = (!route.has_all_leaders()).then(unasked);
+            let route = match (self.route(deadline).await, earlier.take()) {
+                // The node that was asked last had no time to answer, and isn't to blame.
+                (Err(_), Some(earlier)) if deadline.has_passed() => return Err(tries.too_late(earlier, WHAT)),
+                (route, _) => route?,
+            };
+            let mut failure = route.leaderless.as_deref().map(unasked);
             for address in self.in_turn(&route) {
                 let answer = match self.take_at(&route, &address, count).await {
                     Ok(answer) => answer,
@@ -31,7 +38,7 @@ impl Queue {
                     Err(error) => return Err(error),
                 };
                 if !self.leaders.confirm(&route, &address, &answer) {
-                    failure.get_or_insert_with(unasked);
+                    failure.get_or_insert_with(|| unasked("a partition of the queue"));
                 }
                 failure = answer.error.clone().map(|error| status::from_message(error).into()).or(failure);
                 let taken = answer.jobs.len();
@@ -46,7 +53,8 @@ impl Queue {
             self.leaders.forget_route();
             // Locks that nobody has received run out, so the caller has nothing to undo.
             let failure = tries.judge(failure.of_read())?;
-            tries.pause(failure, false, "taking jobs", deadline).await?;
+            earlier = Some(failure.clone());
+            tries.pause(failure, false, WHAT, deadline).await?;
         }
     }
 
@@ -98,8 +106,8 @@ fn jobs_of(answer: v1::TakeResponse) -> Vec<TakenJob> {
     jobs.collect()
 }
 
-fn unasked() -> Error {
-    let text = "some of the queue's partitions have no known leader, and may have jobs";
+fn unasked(partition: &str) -> Error {
+    let text = format!("{partition} has no known leader, and may have jobs");
     ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Replication, text).into()
 }
 

@@ -6,11 +6,11 @@ pub use seek::SeekArgs;
 
 use super::args::{Confirm, ShowArgs};
 use super::each::{self, each};
-use super::{ClientArgs, Output, confirm, runtime};
+use super::{ClientArgs, Output, confirm, queue_losses, runtime};
 use crate::format::exit::Exit;
 use crate::format::out;
 use crate::format::show::{self, table};
-use anyhow::Context;
+use anyhow::{Context, bail};
 use dlog_client::{Admin, Client};
 use dlog_core::TopicName;
 use dlog_core::text::{self, escape};
@@ -45,10 +45,10 @@ pub struct DescribeArgs {
 
 #[derive(clap::Args, Debug)]
 pub struct DeleteArgs {
-    /// Names of the groups
+    /// Names of the groups or queues
     #[arg(value_name = "GROUP", required = true)]
     groups: Vec<String>,
-    /// Delete only the committed offsets for this topic; can be repeated
+    /// Delete only the committed offsets or the jobs of this topic; can be repeated
     #[arg(long, value_name = "TOPIC")]
     topic: Vec<TopicName>,
     #[command(flatten)]
@@ -69,9 +69,25 @@ impl Kind {
         if self == Kind::Queue { "queue" } else { "group" }
     }
 
-    /// Keeps `dlog queue` from changing another kind of group, or making one.
-    async fn check(self, admin: &Admin, group: &str) -> Result<(), dlog_client::Error> {
-        if self == Kind::Queue { admin.queue_definition(group).await.map(drop) } else { Ok(()) }
+    /// Keeps `dlog queue` from changing another kind of group, or making one, or adding a topic.
+    /// Returns the queue's unfinished jobs in these topics, or in all if there are none.
+    async fn check(
+        self,
+        admin: &Admin,
+        group: &str,
+        (topics, partition): (&[&str], Option<u32>),
+    ) -> anyhow::Result<Option<String>> {
+        if self != Kind::Queue {
+            return Ok(None);
+        }
+        let queue = admin.describe_queue(group).await?;
+        if let Some(foreign) = topics.iter().find(|topic| !queue.topics.iter().any(|own| own == *topic)) {
+            bail!("it has no topic {foreign}");
+        }
+        let is_meant = |topic: &str, index| {
+            (topics.is_empty() || topics.contains(&topic)) && partition.is_none_or(|only| only == index)
+        };
+        Ok(queue_losses::unfinished(&queue, is_meant))
     }
 }
 
@@ -139,16 +155,21 @@ async fn delete_one(
     let of = if topics.is_empty() { String::new() } else { format!(" of {}", topics.join(", ")) };
     let word = kind.word();
     let shown = format!("{word} {}", escape(group));
-    kind.check(&client.admin(), group).await.with_context(|| format!("can't delete {shown}"))?;
+    let named = Vec::from_iter(topics.iter().map(String::as_str));
+    let jobs = kind.check(&client.admin(), group, (&named, None)).await;
+    let jobs =
+        jobs.with_context(|| format!("can't delete {shown}"))?.map(|jobs| format!(", and {jobs}")).unwrap_or_default();
     if !confirm.yes {
-        out::note(format!("All committed offsets{of} in {shown} will be deleted. Type the {word}'s name to confirm:"));
+        out::note(format!(
+            "All committed offsets{of} in {shown} will be deleted{jobs}. Type the {word}'s name to confirm:"
+        ));
         confirm::typed(group, &shown).await?;
     }
     let deleted = client.admin().delete_group(group, topics.to_vec()).await;
     let positions = deleted.with_context(|| format!("can't delete {shown}"))?;
     out::note(match topics {
-        [] => format!("deleted {shown} with {positions} committed offsets"),
-        _ => format!("deleted {positions} committed offsets{of} in {shown}"),
+        [] => format!("deleted {shown} with {positions} committed offsets{jobs}"),
+        _ => format!("deleted {positions} committed offsets{of} in {shown}{jobs}"),
     });
     Ok(())
 }

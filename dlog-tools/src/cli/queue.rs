@@ -5,7 +5,7 @@ mod work;
 
 use super::args::ShowArgs;
 use super::each::{self, each};
-use super::{ClientArgs, Output, group, runtime};
+use super::{ClientArgs, Output, group, queue_losses, runtime};
 use crate::format::exit::{Exit, ExitError};
 use crate::format::records::range::From;
 use crate::format::show::queue::{QueueJson, describe_text};
@@ -186,6 +186,18 @@ fn change(args: &ChangeArgs, mode: v1::QueueMode) -> anyhow::Result<Exit> {
         for topic in started {
             let seek = text::command("dlog queue seek", &[queue], &text::flag("--topic", &topic));
             out::note(format!("in {topic} it goes on at the offsets that {shown} had; `{seek} --to START` moves them"));
+        }
+        if matches!(args.from, Some(From::At(time)) if time > units::now_ms()) {
+            out::note("warning: --from is in the future, so the queue begins at the end, and each new record is a job");
+        }
+        for topic in &topics {
+            if admin
+                .describe_topic(topic)
+                .await
+                .is_ok_and(|it| queue_losses::compacts(&it.config.into_iter().collect()))
+            {
+                queue_losses::warn_of_replaced_jobs(queue, topic);
+            }
         }
         if mode == v1::QueueMode::Create && args.dead_letter.as_deref().unwrap_or_default().is_empty() {
             let alter = text::command("dlog queue alter", &[queue], "--dead-letter TOPIC");

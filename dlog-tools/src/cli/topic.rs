@@ -8,7 +8,7 @@ mod trim;
 
 use super::args::{Confirm, ShowArgs};
 use super::each::{self, each};
-use super::{ClientArgs, Output, confirm, runtime, similar};
+use super::{ClientArgs, Output, confirm, queue_losses, runtime, similar};
 use crate::format::exit::{Exit, ExitError};
 use crate::format::show::{self, table};
 use crate::format::{out, units};
@@ -221,6 +221,7 @@ async fn ask_and_delete(client: &Client, name: &str) -> anyhow::Result<()> {
     let plan = client.admin().delete_topic(name, true).await;
     let plan =
         similar::explain(&client.admin(), name, plan).await.with_context(|| format!("can't delete topic {name}"))?;
+    queue_losses::of_deletion(&client.admin(), name).await.into_iter().for_each(out::note);
     out::note(format!(
         "Topic {name}, its {} partitions and all their records will be permanently deleted. Type its name \
          to confirm:",
@@ -231,9 +232,11 @@ async fn ask_and_delete(client: &Client, name: &str) -> anyhow::Result<()> {
 }
 
 async fn delete_now(client: &Client, name: &str, dry_run: bool) -> anyhow::Result<()> {
+    let warnings = queue_losses::of_deletion(&client.admin(), name).await;
     let answer = client.admin().delete_topic(name, dry_run).await;
     let answer =
         similar::explain(&client.admin(), name, answer).await.with_context(|| format!("can't delete topic {name}"))?;
+    warnings.into_iter().for_each(out::note);
     let (id, partitions) = (answer.topic_id, answer.partitions);
     if dry_run {
         out::line(&format!("topic {name} (id {id}) with {partitions} partitions would be deleted"))?;

@@ -4,6 +4,7 @@ mod commands;
 mod copies;
 mod dead_letters;
 mod logs;
+mod losses;
 mod workers;
 
 use dlog_client::queue::Verdict;
@@ -166,11 +167,15 @@ fn a_partition_without_a_leader_stops_no_other_and_is_never_shown_as_empty() {
         [take(&cluster, "--timeout 60s"), take(&cluster, "--timeout 60s")].map(|jobs| numbers(&jobs)).concat();
     taken.sort_unstable();
     assert_eq!(taken, [1, 2]);
-    assert!(dlog(&cluster, "queue take q --timeout 2s").expect_code(1).stdout.is_empty());
+    let failed = dlog(&cluster, "queue take q --timeout 2s").expect_code(1);
+    assert!(failed.expect_says(&["taking jobs"]).stdout.is_empty());
     assert_eq!(dlog(&cluster, "queue describe q -o json").expect_code(1).json()["ready"], Value::Null);
-    dlog(&cluster, "queue create other --topic t --timeout 3s")
-        .expect_code(1)
-        .expect_says(&["t/0", "nothing was changed"]);
+    // On a busy machine, the timeout may cut an attempt short.
+    let refused = wait::until_ok("the creation is refused", wait::LONG, || {
+        let ran = dlog(&cluster, "queue create other --topic t --timeout 3s").expect_codes(&[1, 3]);
+        if ran.code == Some(1) { Ok(ran) } else { Err(ran.stderr) }
+    });
+    refused.expect_says(&["t/0", "nothing was changed"]);
     cluster.restart(dead);
     assert_eq!(numbers(&take(&cluster, "--timeout 60s")), [0]);
     cluster.finish();

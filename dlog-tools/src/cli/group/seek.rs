@@ -48,7 +48,7 @@ fn place(text: &str) -> Result<From, String> {
 pub(super) async fn seek(args: SeekArgs, kind: Kind) -> anyhow::Result<Exit> {
     let (group, (topic, partition)) = (format!("{} {}", kind.word(), escape(&args.group)), &args.topic);
     let (admin, cannot) = (args.client.connect().await?.admin(), || format!("can't move {group}"));
-    kind.check(&admin, &args.group).await.with_context(cannot)?;
+    let jobs = kind.check(&admin, &args.group, (&[topic.as_str()], *partition)).await.with_context(cannot)?;
     let moves = seeking::plan(&admin, &args.group, topic.as_str(), partition.as_slice(), args.to).await;
     let moves = similar::explain(&admin, topic.as_str(), moves).await.with_context(cannot)?;
     for Move { before, after } in &moves {
@@ -62,6 +62,7 @@ pub(super) async fn seek(args: SeekArgs, kind: Kind) -> anyhow::Result<Exit> {
     }
     admin.set_positions(&args.group, positions).await.with_context(cannot)?;
     out::note(format!("moved {group}"));
+    jobs.into_iter().for_each(|jobs| out::note(format!("it had {jobs} there; those before the new start are gone")));
     Ok(Exit::Done)
 }
 

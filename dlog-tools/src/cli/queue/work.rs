@@ -1,11 +1,12 @@
 //! `dlog queue work`: runs a command for each job. Its exit code is the verdict.
 
 use super::jobs::TakerArgs;
+use crate::cli::consume::sink::is_reader_gone;
 use crate::cli::runtime::Interrupts;
 use crate::format::exit::Exit;
 use crate::format::out;
 use crate::format::show::queue::warnings;
-use anyhow::Context;
+use anyhow::{Context, bail};
 use dlog_client::queue::{Job, Settled, Verdict, Worker, WorkerOptions};
 use dlog_client::{Admin, Error, ErrorCode};
 use dlog_core::queue::JOBS_MAX;
@@ -47,15 +48,20 @@ pub struct WorkArgs {
 /// The running commands, and what has become of the others.
 #[derive(Default)]
 struct Crew {
-    running: JoinSet<Result<(Verdict, Settled), Error>>,
+    running: JoinSet<Result<Finished, Error>>,
     /// Its change ends the running commands.
     ending: watch::Sender<()>,
     accepted: u64,
     released: u64,
     rejected: u64,
+    /// Those of the released ones whose last delivery it was.
+    used_up: u64,
     locks_lost: u64,
     unsettled: u64,
 }
+
+/// A job's verdict, its result, and whether it was the last delivery.
+type Finished = (Verdict, Settled, bool);
 
 pub async fn work(args: WorkArgs) -> anyhow::Result<Exit> {
     let mut interrupts = Interrupts::listen().context("can't listen for signals")?;
@@ -87,8 +93,12 @@ pub async fn work(args: WorkArgs) -> anyhow::Result<Exit> {
         _ = closing => {}
         () = interrupts.next() => {}
     }
-    let Crew { accepted, released, rejected, locks_lost, unsettled, .. } = crew;
-    let others = [(locks_lost, "whose locks had ended"), (unsettled, "with an unknown result")];
+    let Crew { accepted, released, rejected, used_up, locks_lost, unsettled, .. } = crew;
+    let others = [
+        (used_up, "dead after their last delivery"),
+        (locks_lost, "whose locks had ended"),
+        (unsettled, "with an unknown result"),
+    ];
     let others = String::from_iter(
         others.iter().filter(|(count, _)| *count > 0).map(|(count, what)| format!(", {count} {what}")),
     );
@@ -122,6 +132,11 @@ impl Crew {
     }
 
     async fn start(&mut self, command: &[OsString], job: Job) -> anyhow::Result<()> {
+        // Each command would die of its output, until all jobs are dead.
+        if is_reader_gone() {
+            drop(job.settle(Verdict::GiveBack).await);
+            bail!("the output was closed, so the remaining jobs stay in the queue");
+        }
         let (child, exited) = match spawn(command, &job) {
             Ok(started) => started,
             Err(error) => {
@@ -135,11 +150,12 @@ impl Crew {
         Ok(())
     }
 
-    fn count(&mut self, done: Result<(Verdict, Settled), Error>) {
+    fn count(&mut self, done: Result<Finished, Error>) {
+        self.used_up += u64::from(matches!(done, Ok((Verdict::Fail(_), Settled::Ok, true))));
         *match done {
-            Ok((Verdict::Accept, Settled::Ok)) => &mut self.accepted,
-            Ok((Verdict::Reject(_), Settled::Ok)) => &mut self.rejected,
-            Ok((_, Settled::Ok)) => &mut self.released,
+            Ok((Verdict::Accept, Settled::Ok, _)) => &mut self.accepted,
+            Ok((Verdict::Reject(_), Settled::Ok, _)) => &mut self.rejected,
+            Ok((_, Settled::Ok, _)) => &mut self.released,
             Ok(_) => &mut self.locks_lost,
             Err(_) => &mut self.unsettled,
         } += 1;
@@ -170,12 +186,7 @@ fn spawn(command: &[OsString], job: &Job) -> io::Result<(Pid, Exited)> {
 }
 
 /// Waits for a job's command, and settles the job.
-async fn finish(
-    job: Job,
-    child: Pid,
-    mut exited: Exited,
-    mut ending: watch::Receiver<()>,
-) -> Result<(Verdict, Settled), Error> {
+async fn finish(job: Job, child: Pid, mut exited: Exited, mut ending: watch::Receiver<()>) -> Result<Finished, Error> {
     let mut signal = Signal::TERM;
     let status = loop {
         tokio::select! {
@@ -192,10 +203,11 @@ async fn finish(
     let (verdict, fate) = match status.and_then(|status| status.code()) {
         Some(0) => (Verdict::Accept, None),
         Some(REJECTS) => (Verdict::Reject(how.clone()), Some("is dead")),
+        _ if is_reader_gone() => (Verdict::GiveBack, Some("was given back")),
         _ => (Verdict::Fail(how.clone()), Some(if job.is_last { "is dead" } else { "will come again" })),
     };
     let name = format!("job {} of {}/{}", job.offset, job.topic, job.partition);
-    let delivery = job.delivery;
+    let (delivery, is_last) = (job.delivery, job.is_last);
     let settled = job.settle(verdict.clone()).await;
     match (&settled, fate) {
         (Ok(Settled::Ok), None) => {}
@@ -203,7 +215,7 @@ async fn finish(
         (Ok(_), _) => out::note(format!("warning: the lock of {name} had ended when {how}; it may run again")),
         (Err(error), _) => out::note(format!("warning: {name} may run again, although {how}: {error}")),
     }
-    settled.map(|settled| (verdict, settled))
+    settled.map(|settled| (verdict, settled, is_last))
 }
 
 /// Waits until no job is ready, locked or delayed, and the dead ones are copied if they can be.

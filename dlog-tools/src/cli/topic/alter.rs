@@ -2,6 +2,7 @@
 
 use super::{replicas, setting, settings, tables};
 use crate::cli::each::each;
+use crate::cli::queue_losses;
 use crate::cli::{ClientArgs, similar};
 use crate::format::exit::Exit;
 use crate::format::{out, show};
@@ -107,6 +108,9 @@ async fn alter_one(
         return Ok(());
     }
     tables::warn_of_retention(name, &asked, &after);
+    if queue_losses::compacts(&asked) {
+        queue_losses::warn_of_compaction(&admin, name).await;
+    }
     let changes = changes(&before.config.into_iter().collect(), &after);
     if dry_run {
         for change in &changes {

@@ -139,6 +139,7 @@ impl<'a> JobJson<'a> {
             key: job.record.key.as_ref(),
             value: job.record.value.as_ref(),
             headers: &job.record.headers,
+            schemas: Default::default(),
         };
         let lock_ms = job.lock.as_millis() as u64;
         JobJson { record: RecordJson::new(&view, None), delivery: job.delivery, lock_ms, receipt: &job.receipt }

@@ -22,7 +22,7 @@ fn the_exit_code_is_the_verdict_and_locks_are_renewed() {
     lines.sort();
     wanted.sort();
     assert_eq!(lines, wanted);
-    ran.expect_says(&["18 accepted, 4 released, 1 rejected"]);
+    ran.expect_says(&["18 accepted, 4 released, 1 rejected, 1 dead after their last delivery"]);
     let letters = ok(&cluster, r"consume failed -f %v:%h\n");
     let headers = |offset: u32, deliveries: u32, message: &str| {
         let fields = format!("topic=t partition=0 offset={offset} group=q delivery.count={deliveries}");

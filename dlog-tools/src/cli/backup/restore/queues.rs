@@ -44,11 +44,21 @@ pub async fn restore(
     let mut settings = if exists { admin.queue_definition(name).await?.settings } else { queue.settings.clone() };
     let from = settings.remove(FROM);
     if exists {
+        out::note(format!(
+            "queue {} exists, and gets the jobs of {} with its own settings",
+            escape(name),
+            topics.join(", ")
+        ));
         settings.clear();
     } else if let Some(topic) = settings.get_mut(DEAD_LETTER)
         && let Some(plan) = plans.get(topic.as_str())
     {
         topic.clone_from(&plan.name);
+    }
+    if let Some(topic) = settings.get(DEAD_LETTER).filter(|topic| !topic.is_empty())
+        && admin.topic_id(topic).await.is_err_and(|error| error.code() == ErrorCode::UnknownTopic)
+    {
+        out::note(format!("warning: the dead-letter topic {topic} of queue {} doesn't exist", escape(name)));
     }
     // In a partition without a start, no job was finished.
     settings.insert(FROM.to_owned(), "earliest".to_owned());
