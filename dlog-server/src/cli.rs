@@ -19,7 +19,7 @@ use crate::startup::serve_args::file::Sources;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use dlog_tools::cli::{
     args, audit, bench, cert, cluster, console, consume, group, id, key, kv, login, mirror, node, offsets, partition,
-    placement, produce, queue, sql, token, topic, transaction, user,
+    placement, produce, queue, schema, sql, token, topic, transaction, user,
 };
 use dlog_tools::format::show::problem;
 use dlog_tools::format::{exit, out};
@@ -53,6 +53,9 @@ enum Command {
     Consume(consume::ConsumeArgs),
     /// Query topics with SQL, serve them to SQL clients, or export them to Parquet
     Sql(Box<sql::SqlArgs>),
+    /// Show the Avro, Protobuf and JSON schemas of a schema registry
+    #[command(subcommand)]
+    Schema(schema::SchemaCommand),
     /// Show the start and end offsets of each partition
     Offsets(offsets::OffsetsArgs),
     /// Show consumer groups and their lag, reset their offsets, or delete them
@@ -150,6 +153,7 @@ pub fn run(cli: Cli) -> ExitCode {
         Command::Produce(args) => produce::run(args),
         Command::Consume(args) => consume::run(args),
         Command::Sql(args) => sql::run(&args),
+        Command::Schema(command) => schema::run(command),
         Command::Offsets(args) => offsets::run(args),
         Command::Group(command) => group::run(command),
         Command::Queue(command) => queue::run(command),

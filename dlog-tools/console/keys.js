@@ -1,6 +1,7 @@
 // The keys of a table. Every write names the revision that the user saw, so it overwrites nothing else.
 
 import { ask, may, request, segment } from "./api.js";
+import { binaryKey } from "./decoded.js";
 import { h, redraw, refresh, tell } from "./dom.js";
 import { moment, offsetText, some, visible } from "./format.js";
 import { drawJson, linesOf } from "./json.js";
@@ -59,7 +60,7 @@ function valueCell({ value, etag, partition }) {
 }
 
 const row = (name) => (entry) => [
-  shown(entry.key), valueCell(entry), offsetText(entry.revision), moment(entry.timestamp),
+  binaryKey(entry.key) ?? shown(entry.key), valueCell(entry), offsetText(entry.revision), moment(entry.timestamp),
   may("write", name) && [
     isEditable(entry) && [button("Edit", () => edit(name, entry), "plain"), " · "],
     button("Delete", () => remove(name, entry), "plain"),

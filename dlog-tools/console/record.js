@@ -2,6 +2,7 @@
 
 import { address, ask, may, post, segment } from "./api.js";
 import { columnCells } from "./columns.js";
+import { binaryKey, decode, failureOf, hasSchema, schemaTag, seen, tag } from "./decoded.js";
 import { h, redraw, refresh, tell } from "./dom.js";
 import { bytes, hex, moment, visible } from "./format.js";
 import { drawJson, linesOf } from "./json.js";
@@ -16,7 +17,6 @@ const ENVELOPE = "dlog-envelope";
 const text = (value) => (typeof value === "string" ? value : value.base64);
 const pathOf = (record) => `topics/${segment(record.topic)}/records/${record.partition}/${record.offset}`;
 const isEncrypted = (record) => record.headers.some((header) => header.key === ENVELOPE);
-const tag = (word) => h("span.tag", {}, word);
 
 // The beginning of a key or value. Bytes that aren't text are in base64.
 function shown(value, most) {
@@ -24,7 +24,9 @@ function shown(value, most) {
   return [value.base64 != null && tag("base64"), visible(text(value).slice(0, most)), text(value).length > most && "…"];
 }
 
-const isEditable = (value) => value == null || (typeof value === "string" && value.length <= OPEN_BYTES);
+const shownKey = ({ key, key_schema: schema }, most) => binaryKey(key) ?? [schemaTag(schema), shown(key, most)];
+
+const isEditable = (value) => value == null || (typeof value === "string" && value.length <= OPEN_BYTES && value[0] !== "\0");
 
 const AS_IT_WAS = { placeholder: "as in the first record" };
 
@@ -79,6 +81,7 @@ export function send(topic, model = { key: null, value: "", headers: [] }) {
 
 export async function toggle(record) {
   if (record.value_bytes > ROW_BYTES && !record.longer && !isEncrypted(record)) record.longer = (await ask(pathOf(record), { value_max: OPEN_BYTES })).value;
+  if (!record.isOpen && hasSchema(record)) await decode([record], OPEN_BYTES);
   record.isOpen = !record.isOpen;
 }
 
@@ -86,15 +89,19 @@ const safely = (act) => () => act().catch((error) => tell(error.message));
 
 // An opened record's value, and the name of the button for its other form, if it has one.
 function valueView(record, value, isCut) {
+  // Each form of the record has its own lines.
+  const form = seen(record);
   if (value?.base64) return record.isOther ? [hex(value.base64), "Show as base64"] : [shown(value, Infinity), "Show as hex"];
-  record.lines ??= (typeof value === "string" && !isCut && linesOf(value)) || false;
-  if (record.lines && !record.isOther) return [drawJson(record.lines), "Show as it is"];
-  return [shown(value, Infinity), record.lines && "Show indented"];
+  form.lines ??= (typeof value === "string" && !isCut && linesOf(value)) || false;
+  if (form.lines && !record.isOther) return [drawJson(form.lines), "Show as it is"];
+  return [shown(value, Infinity), form.lines && "Show indented"];
 }
 
 function details(record) {
   const { topic, partition, offset } = record;
-  const [value, isCut] = [record.longer ?? record.value, record.value_bytes > OPEN_BYTES];
+  const form = seen(record);
+  const [value, isCut] = [form.longer ?? form.value, form.value_bytes > OPEN_BYTES];
+  const schema = record.decoded?.value_schema;
   const [view, otherForm] = valueView(record, value, isCut);
   const pair = (name, content) => [h("dt", {}, name), h("dd", {}, content)];
   const isPlain = !isEncrypted(record);
@@ -103,13 +110,16 @@ function details(record) {
     isPlain
       ? h("pre", { tabindex: 0 }, view)
       : h("p", {}, prose(`The producer has encrypted this record. Read it with \`dlog consume ${topic} --decrypt-with FILE\`.`)),
-    isPlain && isCut && h("p.quiet", {}, `These are the first ${bytes(OPEN_BYTES)} of ${bytes(record.value_bytes)}. The download has all.`),
+    isPlain && isCut && h("p.quiet", {}, `These are the first ${bytes(OPEN_BYTES)} of ${bytes(form.value_bytes)}. The download has all.`),
+    failureOf(record) && h("p.bad", {}, visible(`It seems to have a schema, but isn't decoded: ${failureOf(record)}`)),
     h("dl.pairs", {},
       pair("Time", new Date(record.timestamp).toJSON() ?? record.timestamp),
-      pair("Key", shown(record.key, 2000)),
+      pair("Key", shownKey(form, 2000)),
+      schema && pair("Schema", [schemaTag(schema), schema.message && visible(schema.message)]),
       record.headers.map((header) => pair("Header", [shown(header.key, 200), " = ", headerValue(header)]))),
     h("div.actions", {},
       isPlain && otherForm && button(otherForm, () => { record.isOther = !record.isOther; redraw(); }, "plain"),
+      (schema || record.decoded?.key_schema) && button(record.showsBytes ? "Show decoded" : "Show the bytes", () => { record.showsBytes = !record.showsBytes; redraw(); }, "plain"),
       isPlain && value && !isCut && button("Copy", () => copy(text(value)), "plain"),
       value && h("a", { href: `v1/${pathOf(record)}/value`, download: `${topic}-${partition}-${offset}` }, "Download"),
       // Readers would refuse a copy of an encrypted record as a replay.
@@ -118,13 +128,15 @@ function details(record) {
 }
 
 export function row(record, columns) {
+  const form = seen(record);
+  const value = () => [schemaTag(form.value_schema), failureOf(record) && tag("not decoded"), shown(form.value, ROW_BYTES)];
   return h("li", { "data-key": `${record.partition}/${record.offset}` },
     h("button.record", { type: "button", "aria-expanded": String(Boolean(record.isOpen)), onclick: safely(() => toggle(record).then(redraw)) },
       h("span.quiet", {}, moment(record.timestamp)),
       h("span.quiet", {}, `${record.partition} / ${record.offset}`),
-      h("code.key", {}, record.key == null ? "–" : shown(record.key, 100)),
-      columns.length && !isEncrypted(record) ? columnCells(record, columns)
-        : h("code.text", {}, isEncrypted(record) && record.value != null ? tag("encrypted") : shown(record.value, ROW_BYTES)),
+      h("code.key", {}, record.key == null ? "–" : shownKey(form, 100)),
+      columns.length && !isEncrypted(record) ? columnCells(form, columns)
+        : h("code.text", {}, isEncrypted(record) && record.value != null ? tag("encrypted") : value()),
       h("span.quiet.size", {}, bytes(record.value_bytes))),
     record.isOpen && details(record));
 }

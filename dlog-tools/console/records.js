@@ -3,9 +3,10 @@
 
 import { ROWS, address, ask, list, request, segment } from "./api.js";
 import { COLUMN_BYTES, chooseColumns, columnNames, columnsOf } from "./columns.js";
+import { decode, seen } from "./decoded.js";
 import { h, redraw, refresh, tell } from "./dom.js";
 import { count, moment, some, visible } from "./format.js";
-import { button, choice, empty, here } from "./parts.js";
+import { button, choice, empty, here, prose } from "./parts.js";
 import { ROW_BYTES, row, toggle } from "./record.js";
 import { conditions, searchFields, searchHelp, searchOf } from "./search.js";
 import { isOffset, startField, startOf, startText } from "./start.js";
@@ -54,15 +55,17 @@ export function records(query, topic) {
   const filter = { contains, where: conditions(query) };
   const [isSearch, isHead] = [Boolean(contains || filter.where.length), !from && !query.page];
   let isLive = isHead && Boolean(query.live), isStopped = false;
-  let shown = [], partitions, countedAt, partition, last, end, refusal, typo, searched = 0, skipped = 0;
+  let shown = [], partitions, countedAt, partition, last, end, refusal, typo, searched = 0, skipped = 0, warnings = [];
 
-  const read = (span) => ask(path, { partition, value_max: columns.length ? COLUMN_BYTES : ROW_BYTES, ...filter, ...span });
+  const valueMax = columns.length ? COLUMN_BYTES : ROW_BYTES;
+  const read = (span) => ask(path, { partition, value_max: valueMax, ...filter, ...span });
   const isFilling = () => !last || (last.left > 0 && shown.length < PAGE && !isStopped && isSearch && !isLive);
 
   async function readOn() {
     const [at, most] = [last?.next ?? query.page, PAGE - shown.length];
     last = await read(from ? { from: at ?? from, count: most } : { to: at, newest: most });
     end ??= last.end;
+    warnings = last.warnings ?? warnings;
     searched += last.searched?.records ?? 0;
     shown.push(...last.records);
   }
@@ -106,6 +109,16 @@ export function records(query, topic) {
       refusal = `${error.message}${isOfSeveral ? ". Each partition has its own offsets: choose one." : ""}`;
     }
     if (isFirst && query.open && shown.length) await toggle(shown[0]);
+    // A registry that is slow to answer holds back no page.
+    const fresh = shown.filter((record) => !record.decoded);
+    decode(fresh, valueMax).then(() => fresh.some((record) => record.decoded) && redraw());
+  }
+
+  // Some whole records, for the names of their fields.
+  async function sample() {
+    const whole = await Promise.all(shown.slice(0, 5).map((one) => ask(`${path}/${one.partition}/${one.offset}`, { value_max: COLUMN_BYTES })));
+    await decode(whole, COLUMN_BYTES);
+    return whole.map(seen);
   }
 
   function switchLive() {
@@ -144,7 +157,7 @@ export function records(query, topic) {
   }
 
   function none() {
-    if (isSearch) return empty(last.left ? "None found so far" : "None found");
+    if (isSearch) return empty(last.left ? "None found so far" : "None found", warnings.map((text) => h("p.quiet", {}, prose(text))));
     return isHead ? empty("No record yet", h("p.quiet", {}, "Waiting… The first one shows here by itself.")) : empty("No record from there on");
   }
 
@@ -167,7 +180,7 @@ export function records(query, topic) {
       h("p.foot", {}, h("span", {}, progress()),
         isFilling() && button("Stop", () => { isStopped = true; redraw(); }, "plain"),
         searchHelp(),
-        shown.length > 0 && chooseColumns(columns, () => Promise.all(shown.slice(0, 5).map((one) => ask(`${path}/${one.partition}/${one.offset}`, { value_max: COLUMN_BYTES })))),
+        shown.length > 0 && chooseColumns(columns, sample),
         shown.length > 0 && button("Download as NDJSON", () => download(path, filter, shown, last.next).catch((error) => tell(error.message)), "plain"),
         back, next()),
       shown.length ? h("div.card", {}, h("div.record.names", { "aria-hidden": "true" }, names), h("ol.records", {}, shown.map((record) => row(record, columns)))) : none(),

@@ -39,5 +39,5 @@ const examples = (forms) => h("dl.pairs.examples", {}, forms.map(([form, means])
 export const searchHelp = () => button("Search help", () => dialog("Search help", [
   h("h3", {}, "Go to"), examples(START_FORMS),
   h("h3", {}, "Where"), examples(FORMS),
-  h("p.quiet", {}, "Write one condition in each field. A record must meet all of them. Encrypted values can't be searched."),
+  h("p.quiet", {}, "Write one condition in each field. A record must meet all of them. The search sees only the stored bytes, so no fields of encrypted values, Avro or Protobuf."),
 ]), "plain");

@@ -29,6 +29,7 @@ pub mod progress;
 pub mod queue;
 pub mod queue_losses;
 pub mod runtime;
+pub mod schema;
 pub mod signals;
 pub mod similar;
 pub mod sql;

@@ -11,6 +11,7 @@ mod cluster;
 mod connection;
 mod console;
 mod cursor;
+mod decoded;
 mod ends;
 mod follow;
 mod guard;
@@ -38,8 +39,11 @@ mod topics;
 mod write;
 
 pub use connection::{begins_request, serve};
+pub use decoded::child::decode_piped;
 
 use crate::http::settings::{HttpConfig, HttpMode};
+use crate::schemas::Registry;
+use crate::schemas::settings::RegistryConfig;
 use accept::names;
 use authenticator::Authenticator;
 use bytes::Bytes;
@@ -74,8 +78,10 @@ const LIGHT_READERS_MAX: usize = 2;
 const SEARCHES_MAX: usize = 2;
 /// The most batches that are decompressed at once. Each may take 64 MiB.
 const UNPACKERS_MAX: usize = 2;
+/// The most requests that hold records to be decoded. One of them has a child process.
+const DECODINGS_MAX: usize = 3;
 /// The longest time for one request to the cluster.
-const TIMEOUT: Duration = Duration::from_secs(10);
+pub const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns the cluster's feature level.
 type Level = Box<dyn Fn() -> u32 + Send + Sync>;
@@ -118,17 +124,20 @@ pub struct Gateway {
     light_readers: Arc<Semaphore>,
     searches: Arc<Semaphore>,
     unpackers: Arc<Semaphore>,
+    registry: Arc<Registry>,
+    decodings: Arc<Semaphore>,
+    decoders: Arc<Semaphore>,
 }
 
 impl Gateway {
     /// Creates the gateway of a running node.
-    pub fn of_node(host: Host, HttpConfig { mode, origins }: &HttpConfig) -> Gateway {
+    pub fn of_node(host: Host, HttpConfig { mode, origins, registry }: &HttpConfig) -> Gateway {
         let Host { address, advertised, cluster, cluster_name, level, memory, closing } = host;
         let mut options = ClientOptions::new([address]).with_timeout(TIMEOUT);
         options.cluster_id = Some(cluster);
         let callers = Callers::new(Client::lazy(options.clone(), None).expect("it has a server"), Some(options));
         let guard = Guard::new(origins, &Vec::from_iter(advertised.iter().map(String::as_str)));
-        let gateway = Gateway::new(callers, Cookie::of_cluster(cluster), cluster_name);
+        let gateway = Gateway::new(callers, Cookie::of_cluster(cluster), cluster_name, registry.clone());
         Gateway { mode: *mode, guard, level, closing, memory, ..gateway }
     }
 
@@ -136,12 +145,12 @@ impl Gateway {
     ///
     /// # Errors
     /// If the cluster doesn't answer.
-    pub async fn of_client(client: Client, port: u16) -> Result<Gateway, Error> {
+    pub async fn of_client(client: Client, port: u16, registry: RegistryConfig) -> Result<Gateway, Error> {
         let name = client.admin().metadata(&[], false).await?.cluster_name;
-        Ok(Gateway::new(Callers::new(client, None), Cookie::of_console(port), name))
+        Ok(Gateway::new(Callers::new(client, None), Cookie::of_console(port), name, registry))
     }
 
-    fn new(callers: Callers, cookie: Cookie, cluster_name: String) -> Gateway {
+    fn new(callers: Callers, cookie: Cookie, cluster_name: String, registry: RegistryConfig) -> Gateway {
         let limit = |most| Arc::new(Semaphore::new(most));
         Gateway {
             mode: HttpMode::On,
@@ -161,6 +170,9 @@ impl Gateway {
             light_readers: limit(LIGHT_READERS_MAX),
             searches: limit(SEARCHES_MAX),
             unpackers: limit(UNPACKERS_MAX),
+            registry: Registry::new(registry),
+            decodings: limit(DECODINGS_MAX),
+            decoders: limit(1),
         }
     }
 

@@ -4,6 +4,8 @@
 
 pub mod format;
 
+pub mod schemas;
+
 pub mod http;
 
 #[cfg(feature = "mirror")]

@@ -13,6 +13,7 @@ use dlog_tools::cli::signals::StopSignals;
 use dlog_tools::format::exit::{Exit, ExitError};
 use dlog_tools::format::out::note;
 use dlog_tools::http::settings::HttpConfig;
+use dlog_tools::schemas::settings::RegistryArgs;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -38,6 +39,8 @@ pub struct DevArgs {
     secure: bool,
     #[command(flatten)]
     tier: TierArgs,
+    #[command(flatten)]
+    registry: RegistryArgs,
 }
 
 impl DevArgs {
@@ -115,13 +118,15 @@ pub fn run(args: DevArgs) -> anyhow::Result<Exit> {
 
 async fn run_cluster(args: &DevArgs, data_dir: &Path, mut configs: Vec<NodeConfig>) -> anyhow::Result<Exit> {
     let mut signals = StopSignals::listen()?;
+    let http = HttpConfig { registry: args.registry.read(dlog_tools::http::TIMEOUT)?, ..HttpConfig::default() };
     let login = args.secure.then(|| secure(&data_dir.join("certs"), &mut configs)).transpose()?;
     let work = async {
         let mut starting = tokio::task::JoinSet::new();
         for config in configs {
+            let http = http.clone();
             starting.spawn(async move {
                 let name = config.name.clone();
-                let started = Server::start(Settings { node: config, http: HttpConfig::default() }).await;
+                let started = Server::start(Settings { node: config, http }).await;
                 started.with_context(|| format!("node {name} can't start")).map_err(other_ports)
             });
         }

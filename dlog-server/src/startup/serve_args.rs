@@ -21,6 +21,7 @@ use dlog_storage::StallBounds;
 use dlog_tools::format::addresses::{check_host_port, parse_initial_cluster};
 use dlog_tools::format::units;
 use dlog_tools::http::settings::{HttpConfig, HttpMode, Origins};
+use dlog_tools::schemas::settings::RegistryArgs;
 use file::Sources;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -125,6 +126,8 @@ pub struct ServeArgs {
     pub tier: TierArgs,
     #[command(flatten)]
     pub oidc: oidc::OidcArgs,
+    #[command(flatten)]
+    pub registry: RegistryArgs,
     #[arg(skip)]
     pub places: Sources,
 }
@@ -191,7 +194,11 @@ impl ServeArgs {
             tier: self.tier.into_config()?,
         };
         config.validate()?;
-        let http = HttpConfig { mode: self.http.unwrap_or_default(), origins: self.http_origins.unwrap_or_default() };
+        let http = HttpConfig {
+            mode: self.http.unwrap_or_default(),
+            origins: self.http_origins.unwrap_or_default(),
+            registry: self.registry.read(dlog_tools::http::TIMEOUT)?,
+        };
         Ok(Settings { node: config, http })
     }
 }

@@ -7,6 +7,7 @@ use crate::format::exit::Exit;
 use crate::format::out;
 use crate::http::authenticator::{Authenticator, Credentials, Identity};
 use crate::http::{self, Gateway};
+use crate::schemas::settings::RegistryArgs;
 use anyhow::Context;
 use dlog_client::Token;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
@@ -25,6 +26,8 @@ pub struct ConsoleArgs {
     /// Port to listen on at 127.0.0.1; 0 chooses a free port
     #[arg(long, default_value_t = 7400)]
     port: u16,
+    #[command(flatten)]
+    registry: RegistryArgs,
     #[command(flatten)]
     client: ClientArgs,
 }
@@ -57,11 +60,12 @@ pub fn run(args: ConsoleArgs) -> anyhow::Result<Exit> {
 }
 
 async fn serve(args: ConsoleArgs) -> anyhow::Result<Exit> {
+    let registry = args.registry.read(http::TIMEOUT)?;
     let taken = || format!("can't listen on 127.0.0.1:{}; `dlog console --port 0` chooses a free port", args.port);
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, args.port)).await.with_context(taken)?;
     // Other users of this machine reach the port too, and must not get this login's permissions.
     let (address, secret) = (listener.local_addr()?, Token::draw());
-    let gateway = Arc::new(Gateway::of_client(args.client.connect().await?, address.port()).await?);
+    let gateway = Arc::new(Gateway::of_client(args.client.connect().await?, address.port(), registry).await?);
     let authenticator: Arc<dyn Authenticator> = Arc::new(Secret(secret.hash()));
     // Browsers don't send the fragment after `#`, so the secret appears in no log.
     out::line(&format!("http://{address}/#secret={}", secret.reveal()))?;

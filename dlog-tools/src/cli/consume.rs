@@ -1,28 +1,29 @@
 //! `dlog consume`: prints records, up to the end that the topic had at the start, or continuously.
 
+mod decode;
 pub mod decrypt;
+mod printer;
 pub mod sink;
 mod source;
 
-use super::{ClientArgs, Output, runtime, similar};
+use super::{ClientArgs, Output, runtime, schema, similar};
 use crate::format::exit::{Exit, ExitError};
 use crate::format::records::doubts;
-use crate::format::records::format::{Format, RecordView};
+use crate::format::records::format::Format;
 use crate::format::records::range::{From, To};
 use crate::format::{out, units};
+use crate::schemas::Registry;
+use crate::schemas::settings::DecodeArgs;
 use anyhow::Context as _;
+use decode::Decoder;
 use decrypt::DecryptArgs;
 use dlog_client::Selection;
-use dlog_client::encryption::{Decryption, is_sealed};
-use dlog_client::{ConsumedRecord, ConsumerOptions, Filter, Isolation, OnGap, ReadLevel};
+use dlog_client::encryption::Decryption;
+use dlog_client::{ConsumerOptions, Filter, Isolation, OnGap, ReadLevel};
 use dlog_core::TopicName;
-use sink::Sink;
-use source::{Source, Step};
+use printer::Printer;
+use source::Source;
 use std::collections::BTreeSet;
-use std::io::Write;
-use std::pin::Pin;
-use std::task::{Context, Poll, Waker};
-use tokio_stream::{Stream, StreamExt};
 use tokio_util::sync::CancellationToken;
 
 #[derive(clap::Args, Debug)]
@@ -57,12 +58,12 @@ pub struct ConsumeArgs {
     /// Print only records that meet this condition: key=TEXT, key^=PREFIX, header.NAME,
     /// header.NAME=TEXT, header.NAME^=PREFIX, value*=PART, or /POINTER to a JSON field with
     /// = != < <= > >= and a literal, like '/delay>60'. Can be repeated; all must hold. The nodes
-    /// filter, or with --decrypt-with this command does
+    /// filter, or with --decrypt-with or --decode this command does
     #[arg(long = "where", value_name = "CONDITION")]
     conditions: Vec<String>,
     /// Fetch the size of each value instead of the value. JSON then has value_bytes, and raw lists
     /// the partition, offset, size and key
-    #[arg(long, conflicts_with = "decrypt_with")]
+    #[arg(long, conflicts_with_all = ["decrypt_with", "decode", "decode_key"])]
     no_values: bool,
     /// Keep running, and print new records as they arrive
     #[arg(short = 'F', long)]
@@ -94,6 +95,8 @@ pub struct ConsumeArgs {
     format: Format,
     #[command(flatten)]
     decrypt: DecryptArgs,
+    #[command(flatten)]
+    decode: DecodeArgs,
     #[command(flatten)]
     client: ClientArgs,
     #[command(flatten)]
@@ -172,17 +175,19 @@ impl ConsumeArgs {
         }
     }
 
-    /// What the nodes are asked for, and how it is opened. A reader that decrypts needs all records
-    /// to notice a gap, and its conditions would tell the nodes of the values.
-    fn reading(&self) -> anyhow::Result<(Selection, Option<Decryption>)> {
+    /// What the nodes are asked for, how it is opened, and the filter of a reader that decodes. One
+    /// that decrypts needs all records to notice a gap, and its conditions would tell the nodes of
+    /// the values.
+    fn reading(&self) -> anyhow::Result<(Selection, Option<Decryption>, Option<Filter>)> {
         let filter = Filter::parse(&self.conditions).map_err(|error| ExitError::usage(format!("--where: {error}")))?;
         for doubt in filter.conditions().iter().filter_map(doubts::of_spelling) {
             out::note(format!("warning: {doubt}"));
         }
         Ok(match self.decrypt.read()? {
-            Some(decryption) => (Selection::default(), Some(decryption.filter(filter))),
-            None if self.no_values => (Selection::new(filter).without_values(), None),
-            None => (Selection::new(filter), None),
+            decryption if !self.decode.parts().is_empty() => (Selection::default(), decryption, Some(filter)),
+            Some(decryption) => (Selection::default(), Some(decryption.filter(filter)), None),
+            None if self.no_values => (Selection::new(filter).without_values(), None, None),
+            None => (Selection::new(filter), None, None),
         })
     }
 
@@ -199,7 +204,8 @@ impl ConsumeArgs {
 /// error are printed.
 pub fn run(args: ConsumeArgs) -> anyhow::Result<Exit> {
     let format = args.format()?;
-    let (selection, decryption) = args.reading()?;
+    let (selection, decryption, filter) = args.reading()?;
+    let registry = filter.as_ref().map(|_| args.decode.registry.read(args.client.timeout())).transpose()?;
     runtime::run(async move {
         let stop = CancellationToken::new();
         let interrupted = stop.clone();
@@ -218,28 +224,30 @@ pub fn run(args: ConsumeArgs) -> anyhow::Result<Exit> {
                 Transactions::Committed => Isolation::Committed,
                 Transactions::Uncommitted => Isolation::Uncommitted,
             });
-            if let Some(doubt) = doubts::of_encryption(&client, &selection.filter, args.options()).await {
-                out::note(format!("warning: {doubt}"));
-            }
+            let doubt = doubts::of_values(&client, &selection.filter, args.options()).await;
+            doubt.iter().for_each(|doubt| out::note(format!("warning: {doubt}")));
             let client = client.with_selection(selection.clone());
             let consumer = Source::open(&client, args.group.as_deref(), args.share, &topics, args.options()).await;
             let consumer = consumer.and_then(|consumer| consumer.decrypting(decryption));
-            similar::explain(&client.admin(), topic, consumer)
-                .await
-                .with_context(|| format!("can't consume topic {topic}"))
+            let consumer = similar::explain(&client.admin(), topic, consumer).await;
+            anyhow::Ok((consumer.with_context(|| format!("can't consume topic {topic}"))?, client, doubt.is_some()))
         };
-        let mut consumer = tokio::select! {
+        let (mut consumer, client, has_doubted) = tokio::select! {
             consumer = opening => consumer?,
             () = stop.cancelled() => return Ok(Exit::Interrupted),
         };
-        warn(&mut consumer);
-        let (sink, left) = (Sink::new(std::io::stdout()), args.count.unwrap_or(u64::MAX));
-        let mut printer = Printer { format, selection, sink, left, has_met_sealed: false };
-        let result = printer.print_all(&mut consumer, &stop).await;
+        printer::warn(&mut consumer);
+        let patience = (!args.follow).then(|| args.client.timeout());
+        let schemas = registry.map(|config| schema::open(&Registry::new(config), &client, patience));
+        let mut decoder = schemas.zip(filter).map(|(schemas, filter)| Decoder::new(&args.decode, schemas, filter));
+        let mut printer = Printer::new(format, selection, std::io::stdout(), args.count.unwrap_or(u64::MAX));
+        printer.hints_at_decoding = !args.decode.decode && !args.no_values && !has_doubted;
+        let result = printer.print_all(&mut consumer, decoder.as_mut(), &stop).await;
         // Records are printed before any message.
         out::check(printer.sink.flush())?;
+        decoder.iter().for_each(Decoder::print_summary);
         consumer
-            .close()
+            .close(printer.unprinted)
             .await
             .context("the printed records may not have been committed, and may be delivered again")?;
         result
@@ -256,88 +264,6 @@ fn tell_gap(args: &ConsumeArgs, error: &anyhow::Error) {
         out::note(format!(
             "the group's offset is outside the log: go on with --on-gap earliest, or move it with `{seek}`"
         ));
-    }
-}
-
-struct Printer<W: Write> {
-    format: Format,
-    selection: Selection,
-    sink: Sink<W>,
-    /// Records still to print.
-    left: u64,
-    has_met_sealed: bool,
-}
-
-/// Prints the warnings.
-fn warn(consumer: &mut Source) {
-    for warning in consumer.take_warnings() {
-        out::note(format!("warning: {warning}"));
-    }
-}
-
-/// Polls the stream once, without waiting.
-fn poll_now<S: Stream + Unpin>(stream: &mut S) -> Poll<Option<S::Item>> {
-    Pin::new(stream).poll_next(&mut Context::from_waker(Waker::noop()))
-}
-
-impl<W: Write> Printer<W> {
-    async fn print_all(&mut self, consumer: &mut Source, stop: &CancellationToken) -> anyhow::Result<Exit> {
-        let mut reader_gone = std::pin::pin!(sink::reader_gone());
-        while self.left > 0 {
-            if stop.is_cancelled() {
-                return Ok(Exit::Interrupted);
-            }
-            let next = match poll_now(consumer) {
-                Poll::Ready(next) => next,
-                Poll::Pending => {
-                    // With `--follow` a record is printed when it arrives, not when a buffer is
-                    // full.
-                    out::check(self.sink.flush())?;
-                    consumer.mark_printed();
-                    tokio::select! {
-                        next = consumer.next() => next,
-                        () = stop.cancelled() => return Ok(Exit::Interrupted),
-                        () = &mut reader_gone => return Err(out::Closed.into()),
-                    }
-                }
-            };
-            warn(consumer);
-            match next.transpose()? {
-                None => break,
-                Some(Step::Record(topic, record)) => self.print(&topic, record)?,
-                Some(Step::Flush) => out::check(self.sink.flush())?,
-            }
-            if !self.sink.is_dirty() {
-                consumer.mark_printed();
-            }
-        }
-        Ok(Exit::Done)
-    }
-
-    fn print(&mut self, topic: &str, record: ConsumedRecord) -> anyhow::Result<()> {
-        let ConsumedRecord { partition, offset, record } = record;
-        if !self.has_met_sealed && is_sealed(&record) {
-            self.has_met_sealed = true;
-            out::note(format!(
-                "warning: records of {topic} are encrypted, and stay sealed without --decrypt-with FILE"
-            ));
-        }
-        let omits_value = self.selection.omits_values;
-        let view = RecordView {
-            topic,
-            partition,
-            offset: offset.0,
-            timestamp_ms: record.timestamp.0,
-            key: record.key.as_ref(),
-            value: record.value.as_ref().filter(|_| !omits_value),
-            headers: &record.headers,
-        };
-        self.left -= 1;
-        let written = match omits_value {
-            true => self.format.write_without_value(self.sink.buffer(), &view, self.selection.value_bytes(&record)),
-            false => self.format.write(self.sink.buffer(), &view),
-        };
-        out::check(written.and_then(|()| self.sink.settle()))
     }
 }
 
@@ -403,17 +329,5 @@ mod tests {
         assert_eq!(args(&[]).format().expect("good"), Format::Raw);
         let error = args(&["-o", "json", "-f", "%k"]).format().expect_err("two formats");
         assert_eq!(Exit::of_error(&error), Exit::Usage);
-    }
-
-    #[test]
-    fn records_are_printed_and_counted() {
-        let mut written = Vec::new();
-        let (selection, sink) = (Selection::default(), Sink::new(&mut written));
-        let mut printer = Printer { format: Format::Raw, selection, sink, left: 2, has_met_sealed: false };
-        let record = dlog_client::Record { value: Some("v".into()), ..Default::default() };
-        printer.print("t", ConsumedRecord { partition: 0, offset: Offset(1), record }).expect("memory");
-        assert_eq!(printer.left, 1);
-        printer.sink.flush().expect("memory");
-        assert_eq!(written, b"v\n");
     }
 }

@@ -1,6 +1,7 @@
 //! `dlog produce`: sends one record per line, with many in flight, and always prints a report.
 
 pub mod advice;
+mod encode;
 mod encrypt;
 pub mod files;
 mod if_end;
@@ -20,6 +21,7 @@ use crate::format::records::ranges::Ranges;
 use crate::format::records::time::Unit;
 use crate::format::show::{problem, to_value};
 use crate::format::{out, units};
+use crate::schemas::Registry;
 use advice::Invocation;
 use anyhow::Context;
 use bytes::Bytes;
@@ -28,6 +30,7 @@ use dlog_client::{Acks, Client, Codec, Header, ProducerOptions, TransactionalPro
 use dlog_core::TopicName;
 use dlog_core::codec::UnknownCodec;
 use dlog_core::limits::{BATCH_BYTES_MAX, BATCH_BYTES_MIN};
+use encode::{EncodeArgs, Encoding};
 use encrypt::EncryptArgs;
 use files::{FileStarts, Files, is_stdin};
 use input::InputError;
@@ -38,6 +41,7 @@ use pipeline::{Pipeline, ReadProgress, RunResult, Target};
 use reader::Plan;
 use stamp::Stamp;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use transaction::{Interrupts, TransactionArgs};
 
@@ -122,6 +126,8 @@ pub struct ProduceArgs {
     #[arg(conflicts_with_all = ["acks", "compression", "encrypt_to", "transaction", "transactional_id", "transaction_timeout"])]
     if_end: Option<u64>,
     #[command(flatten)]
+    encode: EncodeArgs,
+    #[command(flatten)]
     encrypt: EncryptArgs,
     #[command(flatten)]
     transaction: TransactionArgs,
@@ -199,6 +205,9 @@ impl ProduceArgs {
                 "--format json takes keys and timestamps from the records; remove the key and timestamp \
                      options",
             ),
+            InputFormat::Lines if self.encode.has_key_schema() && !has_key => {
+                refuse("--key-schema needs keys: give --key, --key-separator, --key-json or --format json")
+            }
             InputFormat::Lines if self.keep_partitions => {
                 refuse("--keep-partitions needs --format json: plain lines have no partition")
             }
@@ -209,7 +218,7 @@ impl ProduceArgs {
         }
     }
 
-    fn line_format(&self) -> LineFormat {
+    fn line_format(&self, encoding: Option<Arc<Encoding>>) -> LineFormat {
         let fixed = self.key.as_ref().map(|key| KeySource::Fixed(Bytes::copy_from_slice(key.as_bytes())));
         let separator = || self.key_separator.clone().map(KeySource::Separator);
         let json = || self.key_json.clone().map(KeySource::Json);
@@ -220,6 +229,7 @@ impl ProduceArgs {
             record_unit: self.timestamp_unit,
             stamp: self.timestamp_json.clone().map(|pointer| Stamp { pointer, unit: self.timestamp_unit }),
             headers: self.headers.clone(),
+            encoding,
         }
     }
 
@@ -235,12 +245,15 @@ impl ProduceArgs {
         }
     }
 
-    /// Connects, and takes over the transactional id if there is to be a transaction.
+    /// Connects, finds the schemas, and takes over the transactional id if there is to be a
+    /// transaction.
     async fn connect(
         &self,
         encryption: Option<Encryption>,
-    ) -> anyhow::Result<(Client, Target, Option<TransactionalProducer>)> {
+        registry: Option<&Arc<Registry>>,
+    ) -> anyhow::Result<(Client, Target, Option<TransactionalProducer>, Option<Arc<Encoding>>)> {
         let (client, topic) = (self.client.connect().await?, self.topic.as_str().to_string());
+        let encoding = self.encode.open(registry, &client, &self.client).await?;
         let is_encoded = self.options().codec != Codec::None || encryption.is_some();
         let limit = Limit::find(&client, &topic, is_encoded).await;
         let by_crc32 = match self.partitioner {
@@ -248,7 +261,7 @@ impl ProduceArgs {
             Partitioner::Crc32 => Some(client.admin().partition_count(&topic).await?),
         };
         let transactional = self.transaction.open(&client, self.options(), encryption).await?;
-        Ok((client, Target { topic, partition: self.partition, by_crc32, limit }, transactional))
+        Ok((client, Target { topic, partition: self.partition, by_crc32, limit }, transactional, encoding))
     }
 
     fn reads_stdin(&self) -> bool {
@@ -265,9 +278,9 @@ impl ProduceArgs {
         self.lines.clone().unwrap_or_else(|| Ranges::all_from(1))
     }
 
-    fn plan(&self, starts: FileStarts) -> Plan {
+    fn plan(&self, starts: FileStarts, encoding: Option<Arc<Encoding>>) -> Plan {
         let reading = input::InputOptions { any_bytes: self.any_bytes, keep_cr: self.keep_cr };
-        Plan { format: self.line_format(), reading, asked: self.asked(), files: self.files.len(), starts }
+        Plan { format: self.line_format(encoding), reading, asked: self.asked(), files: self.files.len(), starts }
     }
 
     /// Adds the file name to the error if there are several files, and a decoding command if the
@@ -311,19 +324,20 @@ impl ProduceArgs {
 pub fn run(args: ProduceArgs) -> anyhow::Result<Exit> {
     args.check()?;
     let encryption = args.encrypt.read(args.compression)?;
+    let registry = args.encode.registry(args.format == InputFormat::Json, &args.client)?;
     let (input, size) = match Files::open(&args.files, &args.piped()) {
         Ok(opened) => opened,
         Err(error) => return args.nothing_sent(Some(error)),
     };
     if let Some(place) = args.partition.zip(args.if_end) {
-        return runtime::run_change("`dlog consume`", if_end::produce(&args, place, input));
+        return runtime::run_change("`dlog consume`", if_end::produce(&args, place, input, registry));
     }
     runtime::run(async move {
         let connected = tokio::select! {
-            connected = args.connect(encryption.clone()) => connected,
+            connected = args.connect(encryption.clone(), registry.as_ref()) => connected,
             () = runtime::interrupted() => return args.nothing_sent(None),
         };
-        let (client, to, transactional) = match connected {
+        let (client, to, transactional, encoding) = match connected {
             Ok(connected) => connected,
             Err(error) => return args.nothing_sent(Some(error)),
         };
@@ -332,7 +346,7 @@ pub fn run(args: ProduceArgs) -> anyhow::Result<Exit> {
         let progress = size.filter(|_| !args.verbose).map_or_else(Progress::none, Progress::new);
         let (began, starts) = (Instant::now(), FileStarts::default());
         let start = || {
-            let (pipeline, task) = Pipeline::start(to, args.plan(starts.clone()), input);
+            let (pipeline, task) = Pipeline::start(to, args.plan(starts.clone(), encoding), input);
             (pipeline.run(args.verbose, ReadProgress { progress, read }), task)
         };
         let (mut ended, transaction) = match transactional {

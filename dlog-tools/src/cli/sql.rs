@@ -6,6 +6,7 @@ use super::Output;
 use super::consume::decrypt::DecryptArgs;
 use crate::format::exit::Exit;
 use crate::format::units;
+use crate::schemas::settings::DecodeArgs;
 use anyhow::{Context, bail};
 use dlog_core::TopicName;
 use std::ffi::OsString;
@@ -60,6 +61,8 @@ pub struct QueryArgs {
     #[command(flatten)]
     pub decrypt: DecryptArgs,
     #[command(flatten)]
+    pub decode: DecodeArgs,
+    #[command(flatten)]
     pub client: ClientArgs,
 }
 
@@ -110,6 +113,8 @@ pub struct ServeArgs {
     #[command(flatten)]
     pub memory: MemoryArgs,
     #[command(flatten)]
+    pub decode: DecodeArgs,
+    #[command(flatten)]
     pub client: ClientArgs,
 }
 
@@ -141,6 +146,8 @@ pub struct ExportArgs {
     /// Take keys from the cloud's environment variables, or use the identity of this machine
     #[arg(long, value_name = "env|machine", default_value = "env")]
     pub credentials: String,
+    #[command(flatten)]
+    pub decode: DecodeArgs,
     #[command(flatten)]
     pub output: Output,
     #[command(flatten)]

@@ -4,6 +4,7 @@
 pub mod doubts;
 pub mod envelope;
 pub mod format;
+pub mod framing;
 mod kcat;
 pub mod malformed;
 pub mod range;

@@ -16,8 +16,7 @@ macro_rules! files {
 files! {
     "index.html" "app.css" "icon.svg" "api.js" "app.js" "dom.js" "format.js" "groups.js" "json.js" "keys.js"
     "login.js" "nodes.js" "overview.js" "parts.js" "plot.js" "record.js" "records.js" "search.js" "seek.js"
-    "columns.js" "settings.js"
-    "start.js" "topics.js"
+    "columns.js" "decoded.js" "settings.js" "start.js" "topics.js"
 }
 
 /// The content security policy. It lets the browser run only these files, so text from users can't

@@ -283,6 +283,7 @@ fn shaped(options: &ReadOptions, partition: u32, offset: u64, record: &Record) -
         key: record.key.as_ref(),
         value: value.as_ref(),
         headers: &record.headers,
+        schemas: Default::default(),
     };
     let value_bytes = options.selection.value_bytes(record);
     let json = match options.selection.omits_values {
@@ -295,7 +296,7 @@ fn shaped(options: &ReadOptions, partition: u32, offset: u64, record: &Record) -
 }
 
 /// The first bytes of a value. Text is cut between two characters, so that it stays text.
-fn cut(value: &Bytes, most: usize) -> Bytes {
+pub fn cut(value: &Bytes, most: usize) -> Bytes {
     value.slice(..str::from_utf8(value).map_or(most.min(value.len()), |text| text.floor_char_boundary(most)))
 }
 

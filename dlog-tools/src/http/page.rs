@@ -64,7 +64,7 @@ pub struct Page {
     memory: Option<Reservation>,
 }
 
-async fn wait_for(all: &Arc<Semaphore>, what: &str) -> Result<OwnedSemaphorePermit, Problem> {
+pub async fn wait_for(all: &Arc<Semaphore>, what: &str) -> Result<OwnedSemaphorePermit, Problem> {
     let taken = tokio::time::timeout(TIMEOUT, Arc::clone(all).acquire_owned()).await;
     taken.ok().and_then(Result::ok).ok_or_else(|| Problem::busy(what))
 }

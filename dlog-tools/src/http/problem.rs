@@ -217,6 +217,11 @@ impl Problem {
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, ErrorCode::Unavailable, why)
     }
 
+    /// For an error whose code would suggest a command that doesn't help.
+    pub fn without_next_step(self) -> Problem {
+        Problem { next: None, ..self }
+    }
+
     /// The error after the request's timeout.
     pub fn timed_out(outcome: Outcome) -> Problem {
         let text = "the cluster didn't answer within the timeout";

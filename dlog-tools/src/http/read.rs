@@ -94,7 +94,7 @@ pub async fn records(mut call: Call) -> HttpResult {
         let partitions = all.iter().filter(|(_, range)| !range.is_empty()).map(|(partition, _)| *partition);
         let reading = ConsumerOptions { partitions: partitions.take(1).collect(), ..ConsumerOptions::new(call.name()) };
         warnings.extend(filter.conditions().iter().filter_map(doubts::of_spelling));
-        warnings.extend(doubts::of_encryption(&call.caller.client, filter, reading).await);
+        warnings.extend(doubts::of_values(&call.caller.client, filter, reading).await);
     }
     let end_of = |ranges| source.bookmark(&call, ranges, |range| range.end);
     let remaining = left(&rest);

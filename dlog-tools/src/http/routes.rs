@@ -6,7 +6,7 @@ use super::openapi::{self, Operation, operations};
 use super::problem::{Extension, Problem};
 use super::query::{Query, segment};
 use super::response::{HttpResponse, HttpResult};
-use super::{Gateway, cluster, ids, keys, queues, read, recent, session, topics, write};
+use super::{Gateway, cluster, decoded, ids, keys, queues, read, recent, session, topics, write};
 use crate::format::units;
 use dlog_client::{Admin, Error, Outcome};
 use dlog_core::error::ErrorCode;
@@ -109,6 +109,7 @@ routes! {
     POST   "topics/{topic}/records"                            Write  write::records,     write_records;
     GET    "topics/{topic}/records/{partition}/{offset}"       Read   read::record,       read_record;
     GET    "topics/{topic}/records/{partition}/{offset}/value" Read   read::value,        read_value;
+    GET    "topics/{topic}/decoded"                            Read   decoded::records,   read_decoded;
     GET    "topics/{topic}/keys"                               Read   keys::list,         list_keys;
     GET    "topics/{topic}/keys/{key}"                         Read   keys::get,          get_key;
     PUT    "topics/{topic}/keys/{key}"                         Write  keys::put,          put_key;

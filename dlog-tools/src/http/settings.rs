@@ -1,14 +1,16 @@
 //! The settings of HTTP on the ports for clients.
 
 use crate::format::units;
+use crate::schemas::settings::RegistryConfig;
 use std::str::FromStr;
 use tonic::codegen::http::uri::Authority;
 
-/// `--http` and `--http-origins`.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+/// `--http`, `--http-origins`, and the schema registry of the records that it decodes.
+#[derive(Clone, Debug, Default)]
 pub struct HttpConfig {
     pub mode: HttpMode,
     pub origins: Origins,
+    pub registry: RegistryConfig,
 }
 
 impl HttpConfig {
@@ -19,7 +21,11 @@ impl HttpConfig {
             HttpMode::Api => "api",
             HttpMode::Off => "off",
         };
-        vec![("http", mode.to_owned()), ("http_origins", self.origins.0.join(","))]
+        vec![
+            ("http", mode.to_owned()),
+            ("http_origins", self.origins.0.join(",")),
+            ("schema_registry", self.registry.place()),
+        ]
     }
 }
 

@@ -24,6 +24,8 @@ pub struct Facts {
     pub topics: Vec<Topic>,
     /// The source's topics that are neither selected nor excluded.
     pub passed_over: Vec<String>,
+    /// Whether the source has the topic of a schema registry, and that isn't selected.
+    pub leaves_out_schemas: bool,
     /// Whether the source's login may fail to see topics that are selected.
     pub hides_topics: bool,
     pub groups: Groups,

@@ -125,6 +125,10 @@ fn passed_over(facts: &Facts, options: &Options, plan: &mut Plan) {
         let next = "before you switch the source off, copy them with --topic, or leave them out with --exclude";
         plan.find(Finding::new("topics_passed_over", Severity::Warning, detail, next));
     }
+    if facts.leaves_out_schemas {
+        let detail = "the topic _schemas isn't selected, and without it no Avro or Protobuf can be decoded".to_owned();
+        plan.find(Finding::new("schemas_left_out", Severity::Warning, detail, "copy it with --topic _schemas"));
+    }
     if facts.hides_topics {
         let detail = "the source's login may not see every topic".to_owned();
         let next = "give it Describe on all topics, or name those that you need with --topic";

@@ -7,6 +7,7 @@ use super::selection::Selection;
 use super::settings::{self, parsed};
 use super::{Mirror, together};
 use crate::kafka::{self, Kafka, Metadata};
+use crate::schemas;
 use anyhow::Context;
 use dlog_client::v1::{CopyDescription, MetadataRequest, TopicDescription};
 use dlog_client::{Client, ErrorCode, OffsetsQuery, TimestampMs};
@@ -84,6 +85,7 @@ pub(super) async fn add_source(
     facts.topics = topics.into_values().collect();
     facts.cluster = Some(metadata.cluster_id.clone());
     facts.passed_over = metadata.topics.keys().filter(|name| selection.passes_over(name)).cloned().collect();
+    facts.leaves_out_schemas = metadata.topics.contains_key(schemas::TOPIC) && !selection.has_topic(schemas::TOPIC);
     Ok(())
 }
 

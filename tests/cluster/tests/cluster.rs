@@ -52,6 +52,7 @@ mod quiet;
 mod removed_files;
 mod replicas;
 mod retention;
+mod schemas;
 mod sealed_library;
 mod security;
 mod seed;

@@ -29,6 +29,7 @@ mod producers;
 mod queues;
 mod readers;
 mod replicas;
+mod schemas;
 mod settings;
 mod sql;
 mod survivor;
@@ -77,6 +78,7 @@ const OPERATIONS: &[(&str, usize, Action)] = &[
     ("commit-kafka", 3, groups::read_by_kafka),
     ("workers", 2, workers::finish_a_topic),
     ("queue", 2, queues::finish_a_topic),
+    ("schemas", 1, schemas::write_and_decode),
     ("table-write", 2, table::write),
     ("table-replica", 1, table::replace_a_replica),
     ("seek", 1, groups::seek),

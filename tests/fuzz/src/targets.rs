@@ -15,6 +15,7 @@ mod journal;
 mod kafka;
 mod log_files;
 mod protocol;
+mod schema;
 mod scram;
 mod small_files;
 mod tier;
@@ -53,6 +54,7 @@ pub const TARGETS: &[Target] = &[
     consensus::MESSAGE,
     protocol::REQUESTS,
     kafka::KAFKA,
+    schema::SCHEMA,
     scram::SCRAM,
     client::ANSWER,
     encryption::ENVELOPE,

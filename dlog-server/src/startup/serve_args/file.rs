@@ -80,6 +80,7 @@ impl ServeArgs {
             certificate_rules: self.certificate_rules.or(file.certificate_rules),
             tier: self.tier.or(file.tier),
             oidc: self.oidc.or(file.oidc, folder),
+            registry: self.registry.or(file.registry, folder),
             places: Sources::default(),
         };
         Ok((merged, places))

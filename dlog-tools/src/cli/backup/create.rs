@@ -136,7 +136,7 @@ impl Backup {
         self.archive.finish(&saved, &results.deleted)?;
 
         let gone = Vec::from_iter(self.archive.topic_names()?.into_iter().filter(|name| is_deleted(name)));
-        selection::print_left_out(&left_out, "because they were not selected with --topic");
+        selection::print_unselected(&left_out);
         selection::print_left_out(&results.deleted, "because they were deleted during the backup");
         selection::print_left_out(&gone, "because they no longer exist in the cluster (their existing backup is kept)");
         if !sees_all {

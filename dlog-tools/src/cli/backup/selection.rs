@@ -1,6 +1,7 @@
 //! Selects the topics of a backup or restore: all, or those that `--topic` names.
 
 use crate::format::out;
+use crate::schemas::TOPIC;
 use anyhow::bail;
 use dlog_core::TopicName;
 
@@ -22,6 +23,14 @@ pub fn choose(all: Vec<String>, named: &[TopicName], place: &str) -> anyhow::Res
 pub fn print_left_out(names: &[String], why: &str) {
     if !names.is_empty() {
         out::note(format!("left out, {why}: {}", list(names)));
+    }
+}
+
+/// Says which topics `--topic` has left out.
+pub fn print_unselected(names: &[String]) {
+    print_left_out(names, "because they were not selected with --topic");
+    if names.iter().any(|name| name == TOPIC) {
+        out::note(format!("warning: without {TOPIC}, no Avro or Protobuf can be decoded; --topic {TOPIC} adds it"));
     }
 }
 

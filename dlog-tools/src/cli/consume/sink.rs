@@ -1,6 +1,6 @@
 //! Standard output with a large buffer, which is flushed whenever no further record is ready.
 
-use rustix::event::{PollFd, PollFlags, poll};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::io::{self, Write};
 use tokio::sync::oneshot;
 
@@ -42,6 +42,13 @@ impl<W: Write> Sink<W> {
         self.buffer.shrink_to(4 * BUFFER_BYTES);
         result
     }
+}
+
+/// Whether the reader of standard output or of standard error has closed it.
+pub fn is_reader_gone() -> bool {
+    let (out, err) = (io::stdout(), io::stderr());
+    let mut watched = [PollFd::new(&out, PollFlags::empty()), PollFd::new(&err, PollFlags::empty())];
+    poll(&mut watched, Some(&Timespec::default())).is_ok_and(|count| count > 0)
 }
 
 /// Returns when the reader of standard output has closed it. An idle `--follow` would not notice

@@ -3,7 +3,8 @@
 use crate::format::out;
 use dlog_client::encryption::Decryption;
 use dlog_client::{
-    Client, ConsumedRecord, Consumer, ConsumerOptions, Error, Event, GroupConsumer, SharedConsumer, SharedOptions,
+    Client, ConsumedRecord, Consumer, ConsumerOptions, Error, Event, GroupConsumer, Offset, SharedConsumer,
+    SharedOptions, Start,
 };
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -87,12 +88,20 @@ impl Source {
         }
     }
 
-    /// Commits all records so far, and closes the consumer.
+    /// Commits the records so far, and closes the consumer. If the last one is `unprinted`, the group
+    /// stays before it: right there, or else at the last mark.
     ///
     /// # Errors
     /// If the commit fails.
-    pub async fn close(mut self) -> Result<(), Error> {
-        self.mark_printed();
+    pub async fn close(mut self, unprinted: Option<(u32, Offset)>) -> Result<(), Error> {
+        let may_mark = match (&mut self, unprinted) {
+            (_, None) => true,
+            (Source::Group(_, group), Some((partition, at))) => group.seek(partition, Start::Offset(at)).await.is_ok(),
+            _ => false,
+        };
+        if may_mark {
+            self.mark_printed();
+        }
         match self {
             Source::Plain(_) => Ok(()),
             Source::Group(_, consumer) => consumer.close().await,

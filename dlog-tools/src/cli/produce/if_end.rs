@@ -2,16 +2,18 @@
 
 use super::files::FileStarts;
 use super::pipeline::{RunResult, payload_bytes};
-use super::reader::Records;
+use super::reader::{Plan, Records};
 use super::{ProduceArgs, end};
 use crate::format::exit::{Exit, ExitError};
 use crate::format::show::kv::end_conflict_text;
 use crate::format::{out, units};
+use crate::schemas::Registry;
 use anyhow::ensure;
 use dlog_client::{Offset, Outcome};
 use dlog_core::limits::BATCH_BYTES_MAX;
 use serde_json::json;
 use std::io::Read;
+use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::{mpsc, oneshot};
 
@@ -19,8 +21,14 @@ pub async fn produce(
     args: &ProduceArgs,
     (partition, expected): (u32, u64),
     input: impl Read + Send + 'static,
+    registry: Option<Arc<Registry>>,
 ) -> anyhow::Result<Exit> {
-    let (lines, client) = match async { Ok((read(args, input).await?, args.client.connect().await?)) }.await {
+    let prepare = async {
+        let client = args.client.connect().await?;
+        let encoding = args.encode.open(registry.as_ref(), &client, &args.client).await?;
+        Ok((read(args.plan(FileStarts::default(), encoding), input).await?, client))
+    };
+    let (lines, client) = match prepare.await {
         Ok(ready) => ready,
         Err(error) => return args.nothing_sent(Some(error)),
     };
@@ -46,8 +54,8 @@ pub async fn produce(
     end(args, (&ended, None), began.elapsed(), ended.exit())
 }
 
-async fn read(args: &ProduceArgs, input: impl Read + Send + 'static) -> anyhow::Result<Records> {
-    let ((chunks, mut parsed), plan) = (mpsc::channel(1), args.plan(FileStarts::default()));
+async fn read(plan: Plan, input: impl Read + Send + 'static) -> anyhow::Result<Records> {
+    let (chunks, mut parsed) = mpsc::channel(1);
     std::thread::spawn(move || plan.read(input, chunks, oneshot::channel().0));
     let (mut lines, mut bytes, max) = (Records::new(), 0, BATCH_BYTES_MAX as u64);
     while let Some(chunk) = parsed.recv().await {

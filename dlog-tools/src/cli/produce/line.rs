@@ -1,15 +1,17 @@
 //! One line of input becomes one record: its key, its value, its time.
 
+use super::encode::Encoding;
 use super::pick::{Pointer, pick, unquote};
 use super::stamp::Stamp;
 use crate::format::out;
+use crate::format::records::framing::UsedSchemas;
 use crate::format::records::time::Unit;
 use crate::format::records::{envelope, malformed};
 use bytes::Bytes;
 use dlog_client::encryption::is_sealed;
 use dlog_client::{Header, Record, TimestampMs};
 use std::borrow::Cow;
-use std::sync::Once;
+use std::sync::{Arc, Once};
 
 /// How a line is converted to a record.
 #[derive(Clone, Debug, Default)]
@@ -26,6 +28,8 @@ pub struct LineFormat {
     pub stamp: Option<Stamp>,
     /// Headers that every record gets.
     pub headers: Vec<Header>,
+    /// The schemas of keys and values.
+    pub encoding: Option<Arc<Encoding>>,
 }
 
 /// Where a record's key comes from.
@@ -53,7 +57,11 @@ pub struct Line {
 impl LineFormat {
     /// Whether an empty line is invalid in this format.
     pub fn needs_content(&self) -> bool {
-        self.is_record || self.stamp.is_some() || matches!(self.key, KeySource::Separator(_) | KeySource::Json(_))
+        let is_encoded = self.encoding.as_ref().is_some_and(|encoding| encoding.encodes_values());
+        self.is_record
+            || is_encoded
+            || self.stamp.is_some()
+            || matches!(self.key, KeySource::Separator(_) | KeySource::Json(_))
     }
 
     /// Whether the line is left out wherever it stands: it is blank, and each line is JSON.
@@ -81,9 +89,17 @@ impl LineFormat {
     /// # Errors
     /// What is wrong with the line; the caller adds its number.
     pub fn parse(&self, line: Bytes) -> Result<Line, String> {
-        if self.is_record {
-            return self.parse_record(&line);
+        let (mut line, used) = match self.is_record {
+            true => self.parse_record(&line)?,
+            false => (self.parse_value(line)?, UsedSchemas::default()),
+        };
+        if let Some(encoding) = &self.encoding {
+            encoding.encode(&mut line.record, used)?;
         }
+        Ok(line)
+    }
+
+    fn parse_value(&self, line: Bytes) -> Result<Line, String> {
         let (mut key, value) = match &self.key {
             KeySource::None | KeySource::Json(_) => (None, line),
             KeySource::Fixed(key) => (Some(key.clone()), line),
@@ -105,7 +121,10 @@ impl LineFormat {
                 return Err(malformed::ARRAY.into());
             }
             if let Some(pointer) = key_at {
-                key = json_key(&value, found[0], pointer)?;
+                key = match self.encoding.as_ref().is_some_and(|encoding| encoding.has_json_keys()) {
+                    true => found[0].filter(|json| *json != "null").map(|json| value.slice_ref(json.as_bytes())),
+                    false => json_key(&value, found[0], pointer)?,
+                };
             }
             if let Some(stamp) = &self.stamp {
                 timestamp = TimestampMs(stamp.ms(found[1])?);
@@ -115,14 +134,14 @@ impl LineFormat {
         Ok(Line { partition: None, record })
     }
 
-    fn parse_record(&self, line: &[u8]) -> Result<Line, String> {
-        let (partition, mut record) = envelope::parse(line, self.keeps_partition, self.record_unit)?;
+    fn parse_record(&self, line: &[u8]) -> Result<(Line, UsedSchemas), String> {
+        let (partition, mut record, used) = envelope::parse(line, self.keeps_partition, self.record_unit)?;
         if !self.headers.is_empty() && is_sealed(&record) {
             static WARNED: Once = Once::new();
             WARNED.call_once(|| out::note("warning: --header changes encrypted records, so readers will refuse them"));
         }
         record.headers.extend(self.headers.iter().cloned());
-        Ok(Line { partition, record })
+        Ok((Line { partition, record }, used))
     }
 }
 

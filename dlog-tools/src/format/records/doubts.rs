@@ -1,5 +1,6 @@
 //! Warnings about conditions that are valid, but probably don't match what their author means.
 
+use super::framing::{Part, binary_format};
 use dlog_client::encryption::is_sealed;
 use dlog_client::{Client, Condition, ConsumerOptions, Filter, Selection, Start};
 use dlog_core::filter::Test;
@@ -21,8 +22,9 @@ pub fn of_spelling(condition: &Condition) -> Option<String> {
     }
 }
 
-/// Notices a condition on values in a topic whose latest records are encrypted.
-pub async fn of_encryption(client: &Client, filter: &Filter, reading: ConsumerOptions) -> Option<String> {
+/// Notices a condition on values in a topic whose latest records are encrypted, or in Avro or
+/// Protobuf.
+pub async fn of_values(client: &Client, filter: &Filter, reading: ConsumerOptions) -> Option<String> {
     let is_on_value = |condition: &&Condition| match condition.test() {
         Test::KeyEquals | Test::KeyPrefix | Test::HeaderExists | Test::HeaderEquals | Test::HeaderPrefix => false,
         _ => !condition.operand().is_empty(),
@@ -30,10 +32,13 @@ pub async fn of_encryption(client: &Client, filter: &Filter, reading: ConsumerOp
     let condition = filter.conditions().iter().find(is_on_value)?;
     let sample = async {
         let latest = ConsumerOptions { from: Start::Last(1), to: None, follow: false, ..reading };
-        let client = client.clone().with_selection(Selection::default().without_values());
+        let client = client.clone().with_selection(Selection::default());
         client.consumer(latest).await.ok()?.next().await?.ok()
     };
     let sample = tokio::time::timeout(SAMPLE_WAIT, sample).await.ok()??;
+    if let Some(format) = Part::Value.frame(&sample.record).as_ref().and_then(binary_format) {
+        return Some(format!("{condition} sees only the bytes of {format}; `dlog consume --decode` sees its JSON"));
+    }
     is_sealed(&sample.record)
         .then(|| format!("{condition} can't match encrypted values without `dlog consume --decrypt-with`"))
 }

@@ -1,5 +1,6 @@
 //! A record as `dlog consume -f json` prints it, read back.
 
+use super::framing::{SchemaJson, UsedSchemas};
 use super::time::{self, Unit};
 use super::{kcat, malformed};
 use crate::format::base64;
@@ -34,9 +35,11 @@ struct Envelope<'a> {
     value: Field,
     #[serde(default)]
     headers: Vec<HeaderJson>,
+    key_schema: Option<SchemaJson>,
+    value_schema: Option<SchemaJson>,
 }
 
-#[derive(Deserialize, Serialize, ToSchema)]
+#[derive(Clone, Deserialize, Serialize, ToSchema)]
 #[schema(as = Header)]
 #[serde(deny_unknown_fields, expecting = "a header: {\"key\":…,\"value\":…}")]
 pub struct HeaderJson {
@@ -57,7 +60,7 @@ impl From<Header> for HeaderJson {
 }
 
 /// Text, null, or `{"base64":…}` for bytes that aren't UTF-8.
-#[derive(Default, Debug)]
+#[derive(Clone, Default, Debug)]
 pub struct Field(pub Option<Bytes>);
 
 #[derive(Serialize, ToSchema)]
@@ -159,11 +162,15 @@ impl<'de> Visitor<'de> for FieldVisitor {
 
 /// The record of a line, and the partition that it came from, if that is wanted. It is always
 /// wanted for an encrypted record, which readers accept in no other partition. `unit` is that of
-/// its timestamp.
+/// its timestamp. Also returns the schemas by which the record was decoded.
 ///
 /// # Errors
 /// What is wrong with the line.
-pub fn parse(line: &[u8], partition_wanted: bool, unit: Option<Unit>) -> Result<(Option<u32>, Record), String> {
+pub fn parse(
+    line: &[u8],
+    partition_wanted: bool,
+    unit: Option<Unit>,
+) -> Result<(Option<u32>, Record, UsedSchemas), String> {
     if malformed::is_array(line) {
         return Err(malformed::ARRAY.into());
     }
@@ -171,7 +178,7 @@ pub fn parse(line: &[u8], partition_wanted: bool, unit: Option<Unit>) -> Result<
     if parsed.is_err() && kcat::has_printed(line) {
         let (partition, mut record) = kcat::parse(line)?;
         record.timestamp = time::of_record(&record.timestamp.0.to_string(), unit, true, UNIT_FLAG)?;
-        return Ok(((partition_wanted || is_sealed(&record)).then_some(partition), record));
+        return Ok(((partition_wanted || is_sealed(&record)).then_some(partition), record, UsedSchemas::default()));
     }
     let envelope: Envelope<'_> = parsed.map_err(|error| {
         // In a line that isn't JSON, an unknown field before the break would mislead.
@@ -196,7 +203,7 @@ pub fn parse(line: &[u8], partition_wanted: bool, unit: Option<Unit>) -> Result<
         None if partition_wanted => return Err("the record has no partition, which --keep-partitions requires".into()),
         _ => None,
     };
-    Ok((partition, record))
+    Ok((partition, record, UsedSchemas { key: envelope.key_schema, value: envelope.value_schema }))
 }
 
 fn partition(json: &RawValue) -> Result<u32, String> {
@@ -236,11 +243,12 @@ mod tests {
                 key: record.key.as_ref(),
                 value: record.value.as_ref(),
                 headers: &record.headers,
+                schemas: UsedSchemas::default(),
             };
             let mut line = Vec::new();
             Format::Json.write(&mut line, &view).expect("memory");
             prop_assert_eq!(line.iter().filter(|byte| **byte == b'\n').count(), 1);
-            prop_assert_eq!(parse(&line, true, None), Ok((Some(partition), record)));
+            prop_assert_eq!(parse(&line, true, None), Ok((Some(partition), record, UsedSchemas::default())));
         }
     }
 
@@ -269,7 +277,8 @@ mod tests {
             let error = parse(line.as_bytes(), true, None).expect_err(line);
             assert!(error.contains(part) && !error.contains("line 1"), "{line}: {error}");
         }
-        let (partition, record) = parse(br#"{"value":null,"partition":"?"}"#, false, None).expect("the least there is");
+        let (partition, record, _) =
+            parse(br#"{"value":null,"partition":"?"}"#, false, None).expect("the least there is");
         assert_eq!((partition, record), (None, Record { timestamp: TimestampMs::NONE, ..Record::default() }));
     }
 }

@@ -1,6 +1,7 @@
 //! How a record is printed: raw, JSON, or by a format string.
 
 use super::envelope::{Field, HeaderJson};
+use super::framing::{SchemaJson, UsedSchemas};
 use bytes::Bytes;
 use dlog_client::Header;
 use serde::Serialize;
@@ -17,6 +18,7 @@ pub struct RecordView<'a> {
     pub key: Option<&'a Bytes>,
     pub value: Option<&'a Bytes>,
     pub headers: &'a [Header],
+    pub schemas: UsedSchemas,
 }
 
 /// A parsed `--format`.
@@ -216,6 +218,16 @@ pub struct RecordJson<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<usize>)]
     value_bytes: Option<Option<usize>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    key_schema: Option<SchemaJson>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    value_schema: Option<SchemaJson>,
+    /// Why the value wasn't decoded
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    undecodable: Option<String>,
 }
 
 impl<'a> RecordJson<'a> {
@@ -229,7 +241,14 @@ impl<'a> RecordJson<'a> {
             value: Some(Field(record.value.cloned())),
             headers: record.headers.iter().cloned().map(HeaderJson::from).collect(),
             value_bytes: value_bytes.map(Some),
+            key_schema: record.schemas.key.clone(),
+            value_schema: record.schemas.value.clone(),
+            undecodable: None,
         }
+    }
+
+    pub fn undecodable(self, why: Option<String>) -> Self {
+        RecordJson { undecodable: why, ..self }
     }
 
     /// With `value_bytes` in place of `value`. `None` stands for a null value.
@@ -255,6 +274,7 @@ mod tests {
             key: Some(&key),
             value: Some(&value),
             headers: &headers,
+            schemas: UsedSchemas::default(),
         };
         let mut out = Vec::new();
         format.parse::<Format>().expect("a format").write(&mut out, &record).expect("memory");
@@ -284,6 +304,7 @@ mod tests {
             key: Some(&key),
             value: None,
             headers: &[],
+            schemas: UsedSchemas::default(),
         };
         let listed = |format: &str, value_bytes| {
             let mut out = Vec::new();

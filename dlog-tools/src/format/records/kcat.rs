@@ -94,8 +94,8 @@ mod tests {
         let headers = [Some(Bytes::from("1")), None].map(|value| Header { key: "a".into(), value }).into();
         let record =
             Record { timestamp: TimestampMs(5), key: None, value: Some(Bytes::from_static(b"\0\xff\n")), headers };
-        assert_eq!(envelope::parse(&line, false, None), Ok((None, record.clone())));
-        assert_eq!(envelope::parse(&line, true, None), Ok((Some(2), record)));
+        assert_eq!(envelope::parse(&line, false, None), Ok((None, record.clone(), Default::default())));
+        assert_eq!(envelope::parse(&line, true, None), Ok((Some(2), record, Default::default())));
     }
 
     #[test]

@@ -17,6 +17,7 @@ use crate::format::show::queue::{QueueJson, ResultsJson};
 use crate::format::show::tier::TierJson;
 use crate::format::show::topic::{OffsetsJson, PartitionJson, TopicJson, TopicSummaryJson};
 use crate::http::cluster::{GROUP_ORDERS, MovesJson, NodeChangeJson};
+use crate::http::decoded::DecodedJson;
 use crate::http::input::{NewRecordJson, RECORDS_MAX};
 use crate::http::keys::{self, KeysJson};
 use crate::http::queues::{ChangeJson, JobsJson, ReceiptsJson};
@@ -303,6 +304,13 @@ fn binary() -> ObjectBuilder {
 
 const KEY_READ: &str = "committed may miss the newest writes, but works without a majority";
 const IF_MATCH: &str = "Write only if the key has this ETag or revision in quotes, or with * if it exists; else 412";
+
+pub fn read_decoded(call: Operation) -> Operation {
+    call.summary("Records whose keys and values in Avro, Protobuf or JSON Schema are JSON text")
+        .common([required_text("at", "Up to 100 partitions with an offset each", "0:0,0:1")])
+        .parameters([value_max()])
+        .returns::<DecodedJson<'_>>()
+}
 
 pub fn list_keys(mut call: Operation) -> Operation {
     let page = success(JSON, call.reference::<KeysJson>());

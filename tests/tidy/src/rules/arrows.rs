@@ -19,6 +19,7 @@ const CONSENSUS: &str = "dlog-consensus";
 const SHARD: &str = "dlog-shard";
 const GROUPS: &str = "dlog-groups";
 const TIER: &str = "dlog-tier";
+const SCHEMA: &str = "dlog-schema";
 const STORE: &str = "dlog-store";
 const PROTOCOL: &str = "dlog-protocol";
 const CLIENT: &str = "dlog-client";
@@ -37,6 +38,7 @@ const PLACES: &[Place] = &[
     Place { name: SHARD, uses: &[CORE, STORAGE, CONSENSUS], runtime: false },
     Place { name: GROUPS, uses: &[CORE], runtime: false },
     Place { name: TIER, uses: &[CORE, STORAGE], runtime: false },
+    Place { name: SCHEMA, uses: &[], runtime: false },
     Place { name: PROTOCOL, uses: &[CORE], runtime: true },
     Place { name: STORE, uses: &[CORE, TIER, PROTOCOL], runtime: true },
     Place { name: CLIENT, uses: &[CORE, PROTOCOL], runtime: true },
@@ -46,7 +48,7 @@ const PLACES: &[Place] = &[
         uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, SHARD, GROUPS, TIER, STORE, PROTOCOL, MEMORY],
         runtime: true,
     },
-    Place { name: TOOLS, uses: &[CORE, REPLICATION, PROTOCOL, CLIENT, MEMORY], runtime: true },
+    Place { name: TOOLS, uses: &[CORE, REPLICATION, SCHEMA, PROTOCOL, CLIENT, MEMORY], runtime: true },
     Place {
         name: SERVER,
         uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, GROUPS, TIER, STORE, PROTOCOL, CLIENT, MEMORY, NODE, TOOLS],
@@ -57,12 +59,12 @@ const PLACES: &[Place] = &[
         uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, SHARD, GROUPS, TIER, CLIENT],
         runtime: false,
     },
-    Place { name: SQL, uses: &[CORE, STORE, PROTOCOL, CLIENT, TOOLS], runtime: true },
+    Place { name: SQL, uses: &[CORE, SCHEMA, STORE, PROTOCOL, CLIENT, TOOLS], runtime: true },
     Place { name: "dlog-bench", uses: &[CORE, STORAGE, CONSENSUS, SHARD, "dlog-cluster-tests"], runtime: false },
     Place { name: "dlog-cluster-tests", uses: &[CORE, REPLICATION, PROTOCOL, CLIENT, "dlog-sim"], runtime: true },
     Place {
         name: "dlog-fuzz",
-        uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, TIER, PROTOCOL, CLIENT, SERVER],
+        uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, TIER, SCHEMA, PROTOCOL, CLIENT, SERVER],
         runtime: false,
     },
     Place { name: "dlog-features", uses: &[NODE, SERVER], runtime: false },

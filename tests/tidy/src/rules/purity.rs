@@ -19,7 +19,7 @@ struct Ban {
 
 const BANS: &[Ban] = &[
     Ban {
-        crates: &["dlog-core", "dlog-replication", "dlog-consensus", "dlog-groups", "dlog-tier"],
+        crates: &["dlog-core", "dlog-replication", "dlog-consensus", "dlog-groups", "dlog-tier", "dlog-schema"],
         words: &[
             "tokio::",
             "tonic::",

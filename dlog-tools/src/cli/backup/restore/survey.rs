@@ -40,7 +40,7 @@ impl Inventory {
     /// If a named topic isn't in the backup, or a file can't be read.
     pub fn of(archive: &Archive, named: &[TopicName]) -> anyhow::Result<Inventory> {
         let (chosen, left_out) = selection::choose(archive.topic_names()?, named, "the backup")?;
-        selection::print_left_out(&left_out, "because they were not selected with --topic");
+        selection::print_unselected(&left_out);
         let (mut survey, mut deleted) = (Inventory { left_out, ..Inventory::default() }, Vec::new());
         for name in chosen {
             match survey.intact(archive.finished_topic(&name))? {

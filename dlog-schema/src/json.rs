@@ -1,0 +1,58 @@
+//! JSON Schema. Its data is JSON already, and is checked against the schema only when it is written.
+
+#[cfg(feature = "validation")]
+mod validator;
+
+#[cfg(feature = "validation")]
+pub use validator::Validator;
+
+use crate::error::{Error, Result};
+use crate::{Decoded, limits};
+use serde::de::IgnoredAny;
+
+pub fn decode(data: &[u8]) -> Result<Decoded> {
+    let is_json = str::from_utf8(data).is_ok_and(|text| serde_json::from_str::<IgnoredAny>(text).is_ok());
+    if !is_json {
+        return Err(Error::new("the data is not JSON"));
+    }
+    check_limits(data)?;
+    // In valid JSON, a line break stands only between tokens.
+    let json = data.iter().copied().filter(|byte| !matches!(byte, b'\n' | b'\r')).collect();
+    Ok(Decoded { json, message: None, is_complete: true })
+}
+
+/// Checks the size and the levels of valid JSON.
+fn check_limits(json: &[u8]) -> Result<()> {
+    let mut level = 0;
+    let mut in_string = false;
+    let mut bytes = json.iter();
+    while let Some(byte) = bytes.next() {
+        match (byte, in_string) {
+            (b'\\', _) => _ = bytes.next(),
+            (b'"', _) => in_string = !in_string,
+            (b'[' | b'{', false) => level = limits::deeper(level)?,
+            (b']' | b'}', false) => level = level.saturating_sub(1),
+            _ => {}
+        }
+    }
+    limits::check_json(json.len())
+}
+
+/// A program that only reads has none.
+#[cfg(not(feature = "validation"))]
+pub enum Validator {}
+
+#[cfg(not(feature = "validation"))]
+impl Validator {
+    pub fn new(_: &crate::Schema) -> Result<Validator> {
+        Err(Error::new("this program was built without the validation of JSON Schema"))
+    }
+
+    pub fn is_string(&self) -> bool {
+        match *self {}
+    }
+
+    pub fn check(&self, _: &serde_json::Value, _: &[u8]) -> Result<()> {
+        match *self {}
+    }
+}

@@ -1,0 +1,110 @@
+//! Reads the text of a number in any spelling, and refuses what its type would change.
+
+use crate::error::{Error, Result};
+use crate::limits::DECIMAL_DIGITS_MAX;
+use num_bigint::BigInt;
+use std::fmt::LowerExp;
+use std::str::FromStr;
+
+/// The digits of the largest integer of 64 bits.
+const INTEGER_DIGITS_MAX: usize = 20;
+
+/// The number `digits` times ten to the power of `exponent`.
+#[derive(Debug, PartialEq, Eq)]
+struct Exact {
+    is_negative: bool,
+    /// Without zeros at either end, so zero has none.
+    digits: String,
+    exponent: i64,
+}
+
+impl Exact {
+    fn parse(text: &str) -> Result<Exact> {
+        let wrong = || Error::new(format!("{:.60} is not a finite number", format!("{text:?}")));
+        let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
+        let exponent: i32 = exponent.parse().map_err(|_| wrong())?;
+        let unsigned = mantissa.strip_prefix('-').unwrap_or(mantissa);
+        let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, ""));
+        let all = [whole, fraction].concat();
+        if whole.is_empty() || !all.bytes().all(|digit| digit.is_ascii_digit()) {
+            return Err(wrong());
+        }
+        let digits = all.trim_matches('0').to_owned();
+        let zeros = all.len() - all.trim_end_matches('0').len();
+        let exponent = if digits.is_empty() { 0 } else { i64::from(exponent) + zeros as i64 - fraction.len() as i64 };
+        Ok(Exact { is_negative: mantissa.starts_with('-') && !digits.is_empty(), digits, exponent })
+    }
+
+    /// The number times ten to the power of `scale`, unless that has a fraction or too many digits.
+    fn units(&self, scale: u32, digits_max: usize) -> Option<BigInt> {
+        if self.digits.is_empty() {
+            return Some(BigInt::ZERO);
+        }
+        let zeros = usize::try_from(self.exponent + i64::from(scale)).ok()?;
+        let sign = if self.is_negative { "-" } else { "" };
+        (self.digits.len() + zeros <= digits_max)
+            .then(|| [sign, &self.digits, &"0".repeat(zeros)].concat().parse().ok())?
+    }
+}
+
+pub fn integer<T: FromStr + TryFrom<BigInt>>(text: &str) -> Result<T> {
+    if let Ok(plain) = text.parse() {
+        return Ok(plain);
+    }
+    let exact = Exact::parse(text)?;
+    if exact.exponent < 0 {
+        return Err(Error::new(format!("{text:.60} is not a whole number")));
+    }
+    let fitting = exact.units(0, INTEGER_DIGITS_MAX).and_then(|units| T::try_from(units).ok());
+    fitting.ok_or_else(|| {
+        let sign = if T::try_from(BigInt::from(-1)).is_ok() { "" } else { "unsigned " };
+        Error::new(format!("{text:.60} is out of range for an {sign}integer of {} bits", 8 * size_of::<T>()))
+    })
+}
+
+/// The nearest float. Few fractions have an exact one, but a whole number may be an id, and so must
+/// keep its digits.
+pub fn float<T: FromStr + LowerExp + Into<f64> + Copy>(text: &str) -> Result<T> {
+    let wrong = |what: &str| Error::new(format!("{text:.60} {what} a float of {} bits", 8 * size_of::<T>()));
+    let number: T = text.parse().map_err(|_| wrong("is not"))?;
+    let size = number.into().abs();
+    if (size > 0.0 && size < f64::from(1 << f32::MANTISSA_DIGITS)) || ["NaN", "Infinity", "-Infinity"].contains(&text) {
+        return Ok(number);
+    }
+    let exact = Exact::parse(text)?;
+    if size.is_infinite() || (size == 0.0 && !exact.digits.is_empty()) {
+        return Err(wrong("is out of range for"));
+    }
+    if exact.exponent >= 0 && size > 0.0 && size <= u64::MAX as f64 {
+        let printed = [format!("{number:e}"), format!("{number:.*e}", exact.digits.len() - 1)];
+        if !printed.iter().any(|printed| Exact::parse(printed).is_ok_and(|printed| printed == exact)) {
+            return Err(wrong("would be rounded in"));
+        }
+    }
+    Ok(number)
+}
+
+/// The units of a decimal, in big-endian two's complement.
+pub fn decimal(text: &str, precision: u32, scale: u32) -> Result<Vec<u8>> {
+    let exact = Exact::parse(text)?;
+    if exact.exponent + i64::from(scale) < 0 {
+        return Err(Error::new(format!("{text:.60} would be rounded to {scale} digits after the point")));
+    }
+    let digits_max = DECIMAL_DIGITS_MAX.min(precision as usize);
+    let too_large = || Error::new(format!("{text:.60} has more than {digits_max} digits at the scale {scale}"));
+    Ok(exact.units(scale, digits_max).ok_or_else(too_large)?.to_signed_bytes_be())
+}
+
+/// The text of a decimal, with all digits of its scale.
+pub fn show_decimal(units: &[u8], scale: u32) -> Result<String> {
+    let scale = scale as usize;
+    // A byte holds more than two digits.
+    if scale.max(2 * units.len()) > DECIMAL_DIGITS_MAX {
+        return Err(Error::new(format!("a decimal has more than {DECIMAL_DIGITS_MAX} digits")));
+    }
+    let units = BigInt::from_signed_bytes_be(units);
+    let sign = if units < BigInt::ZERO { "-" } else { "" };
+    let digits = format!("{:0>width$}", units.magnitude().to_string(), width = scale + 1);
+    let (whole, fraction) = digits.split_at(digits.len() - scale);
+    Ok([sign, whole, if scale == 0 { "" } else { "." }, fraction].concat())
+}

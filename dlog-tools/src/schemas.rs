@@ -1,0 +1,379 @@
+//! Finds the schemas of records in a schema registry: in its [`topic`], or at its [`url`]. A
+//! [`Registry`] is shared by a process. Each command, statement or request looks at it through its
+//! own [`Schemas`], and so with its caller's permissions.
+
+pub mod settings;
+mod topic;
+pub mod undecodable;
+mod url;
+
+use crate::format::records::framing::SchemaJson;
+use dlog_client::Client;
+use dlog_schema::{Codec, Decoded, Frame, Kind, Schema, SchemaId, limits};
+use serde::Deserialize;
+use settings::{Place, RegistryConfig};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::path::{Component, Path, PathBuf};
+use std::str::FromStr;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::{Duration, Instant};
+
+/// The topic in which Confluent's registry, Karapace and Redpanda keep their schemas.
+pub const TOPIC: &str = "_schemas";
+/// The most compiled schemas that are kept, and the most bytes of their texts.
+const CODECS_MAX: usize = 1_000;
+const CODEC_BYTES_MAX: usize = 4 * limits::SCHEMA_BYTES_MAX;
+/// A URL isn't asked for more unknown ids than this, since such records aren't framed at all.
+const UNKNOWN_IDS_MAX: usize = 100;
+/// The first and the longest pause before a registry is asked again.
+const RETRY_MIN: Duration = Duration::from_millis(100);
+const RETRY_MAX: Duration = Duration::from_secs(2);
+
+/// Why the registry gives no answer. No record is to blame.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{message}")]
+pub struct RegistryError {
+    pub cause: Cause,
+    pub message: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cause {
+    /// It may answer later.
+    Outage,
+    MissingTopic,
+    /// The caller may not read its topic.
+    Forbidden,
+    Other,
+}
+
+impl Cause {
+    fn error(self, message: impl Into<String>) -> RegistryError {
+        RegistryError { cause: self, message: message.into() }
+    }
+}
+
+/// The registry's answer, or why there is none. An answer may be that a schema can't be had.
+pub type Answer<T> = Result<Result<T, String>, RegistryError>;
+
+/// How a schema is asked for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Name {
+    Id(SchemaId),
+    /// A subject's version, or else its newest. A deleted one doesn't count.
+    Subject(String, Option<u32>),
+}
+
+impl FromStr for Name {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Name, String> {
+        let is_number = |text: &str| text.bytes().all(|digit| digit.is_ascii_digit());
+        let wrong = |_| "write an id, SUBJECT or SUBJECT@VERSION".to_owned();
+        match text.rsplit_once('@') {
+            Some((subject, "latest")) => Ok(Name::Subject(subject.to_owned(), None)),
+            Some((subject, version)) if is_number(version) => {
+                Ok(Name::Subject(subject.to_owned(), Some(version.parse().map_err(wrong)?)))
+            }
+            None if is_number(text) => Ok(Name::Id(SchemaId::Number(text.parse().map_err(wrong)?))),
+            _ => Ok(Name::Subject(text.to_owned(), None)),
+        }
+    }
+}
+
+impl fmt::Display for Name {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Name::Id(id) => write!(f, "schema with the id {id}"),
+            Name::Subject(subject, None) => write!(f, "subject {subject}"),
+            Name::Subject(subject, Some(version)) => write!(f, "version {version} of subject {subject}"),
+        }
+    }
+}
+
+/// A schema as registries write it, in their topic and in their answers.
+#[derive(Clone, Debug, Deserialize)]
+pub struct Registered {
+    pub id: Option<u32>,
+    pub subject: Option<String>,
+    pub version: Option<u32>,
+    pub schema: String,
+    #[serde(rename = "schemaType")]
+    schema_type: Option<String>,
+    references: Option<Vec<Reference>>,
+    deleted: Option<bool>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, serde::Serialize)]
+pub struct Reference {
+    name: String,
+    subject: String,
+    /// -1 stands for the newest.
+    version: i64,
+}
+
+impl Registered {
+    pub fn kind(&self) -> Result<Kind, String> {
+        match self.schema_type.as_deref() {
+            None | Some("AVRO") => Ok(Kind::Avro),
+            Some("PROTOBUF") => Ok(Kind::Protobuf),
+            Some("JSON") => Ok(Kind::Json),
+            Some(other) => Err(format!("the schema has the unknown type {other:.40}")),
+        }
+    }
+
+    pub fn references(&self) -> &[Reference] {
+        self.references.as_deref().unwrap_or_default()
+    }
+
+    /// The name of one of its references. A subject without a context is in its own.
+    fn name_of(&self, Reference { subject, version, .. }: &Reference) -> Name {
+        let own = self.subject.as_deref().and_then(|own| own.strip_prefix(":.")?.split_once(':'));
+        let context = own.filter(|_| !subject.starts_with(":.")).map(|(context, _)| format!(":.{context}:"));
+        Name::Subject(context.unwrap_or_default() + subject, u32::try_from(*version).ok())
+    }
+}
+
+/// A compiled schema, and its id if the registry has told one.
+pub struct Compiled {
+    pub id: Option<u32>,
+    pub codec: Codec,
+}
+
+impl Compiled {
+    pub fn new(id: Option<u32>, schema: &Schema, proto_path: Option<PathBuf>) -> Result<Compiled, String> {
+        let codec = Codec::new(schema, move |name| import(proto_path.as_deref()?, name));
+        Ok(Compiled { id, codec: codec.map_err(|error| error.to_string())? })
+    }
+
+    pub fn decode(&self, frame: &Frame<'_>) -> Result<(Decoded, SchemaJson), String> {
+        let mut decoded = self.codec.decode(frame).map_err(|error| error.to_string())?;
+        let schema = SchemaJson { id: self.id, kind: Some(self.codec.kind()), message: decoded.message.take() };
+        Ok((decoded, schema))
+    }
+}
+
+/// Reads a file of `--proto-path`. Its name comes from a client, and must not lead out of the folder.
+fn import(folder: &Path, name: &str) -> Option<String> {
+    let is_plain = Path::new(name).components().all(|part| matches!(part, Component::Normal(_)));
+    let path = folder.join(name).canonicalize().ok().filter(|path| is_plain && path.is_file())?;
+    let file =
+        std::fs::File::open(&path).ok().filter(|_| folder.canonicalize().is_ok_and(|it| path.starts_with(it)))?;
+    std::io::read_to_string(std::io::Read::take(file, limits::SCHEMA_BYTES_MAX as u64 + 1)).ok()
+}
+
+pub struct Registry {
+    source: Source,
+    pub proto_path: Option<PathBuf>,
+}
+
+enum Source {
+    Topic(topic::SchemaTopic),
+    Url(url::Api),
+}
+
+impl Registry {
+    /// Makes no request.
+    pub fn new(RegistryConfig { place, proto_path }: RegistryConfig) -> Arc<Registry> {
+        let source = match place {
+            Place::Topic(name) => Source::Topic(topic::SchemaTopic::new(name)),
+            Place::Url(endpoint) => Source::Url(url::Api::new(*endpoint)),
+        };
+        Arc::new(Registry { source, proto_path })
+    }
+
+    pub fn is_topic(&self) -> bool {
+        matches!(self.source, Source::Topic(_))
+    }
+
+    /// `patience` is how long an outage is waited for; `None` is without end.
+    pub fn open(self: &Arc<Registry>, client: Client, patience: Option<Duration>, warn: Warn) -> Schemas {
+        let client = client.with_selection(Default::default()).with_isolation(Default::default());
+        let (registry, has_read, cache) = (Arc::clone(self), AtomicBool::new(false), Mutex::default());
+        Schemas { registry, client, patience, warn, has_read, cache }
+    }
+}
+
+pub type Warn = Box<dyn Fn(String) + Send + Sync>;
+
+/// One caller's view of a registry.
+pub struct Schemas {
+    registry: Arc<Registry>,
+    client: Client,
+    patience: Option<Duration>,
+    warn: Warn,
+    /// Whether this caller has read the topic, and so may see what others have read of it.
+    has_read: AtomicBool,
+    cache: Mutex<Cache>,
+}
+
+#[derive(Default)]
+struct Cache {
+    codecs: BTreeMap<SchemaId, Result<Arc<Compiled>, String>>,
+    bytes: usize,
+    /// The ids that the registry couldn't give, each with the reason and the time until which that
+    /// holds.
+    unknown: BTreeMap<SchemaId, (String, Instant)>,
+}
+
+impl Schemas {
+    fn cache(&self) -> MutexGuard<'_, Cache> {
+        self.cache.lock().expect("no holder panics")
+    }
+
+    /// What [`Schemas::codec`] would answer without a request.
+    pub fn cached(&self, id: SchemaId) -> Option<Result<Arc<Compiled>, String>> {
+        let cache = self.cache();
+        let unknown = || cache.unknown.get(&id).filter(|(_, until)| Instant::now() < *until);
+        cache.codecs.get(&id).cloned().or_else(|| unknown().map(|(why, _)| Err(why.clone())))
+    }
+
+    pub async fn codec(&self, id: SchemaId) -> Answer<Arc<Compiled>> {
+        if let Some(known) = self.cached(id) {
+            return Ok(known);
+        }
+        let (number, schema) = match self.schema(&Name::Id(id)).await? {
+            Ok(found) => found,
+            Err(why) => return self.note_unknown(id, &why).map(|()| Err(why)),
+        };
+        let compiled = Compiled::new(number, &schema, self.registry.proto_path.clone()).map(Arc::new);
+        let mut cache = self.cache();
+        if cache.codecs.len() >= CODECS_MAX || cache.bytes > CODEC_BYTES_MAX {
+            (cache.codecs, cache.bytes) = Default::default();
+        }
+        cache.bytes += schema.bytes();
+        cache.unknown.remove(&id);
+        cache.codecs.insert(id, compiled.clone());
+        Ok(compiled)
+    }
+
+    fn note_unknown(&self, id: SchemaId, why: &str) -> Result<(), RegistryError> {
+        let mut cache = self.cache();
+        let is_full = cache.unknown.len() >= UNKNOWN_IDS_MAX && !cache.unknown.contains_key(&id);
+        let holds_for = match self.registry.source {
+            Source::Topic(_) => topic::UNKNOWN_FOR,
+            Source::Url(_) if !is_full => url::UNKNOWN_FOR,
+            Source::Url(_) => {
+                let text = format!("the registry lacks over {UNKNOWN_IDS_MAX} of the records' schemas");
+                return Err(Cause::Other.error(text + ": they have none, or those of another registry"));
+            }
+        };
+        if is_full {
+            cache.unknown.clear();
+        }
+        cache.unknown.insert(id, (why.to_owned(), Instant::now() + holds_for));
+        Ok(())
+    }
+
+    /// The compiled schema of any name.
+    pub async fn compile(&self, name: &Name) -> Answer<Compiled> {
+        let found = self.schema(name).await?;
+        Ok(found.and_then(|(id, schema)| Compiled::new(id, &schema, self.registry.proto_path.clone())))
+    }
+
+    /// The id and the texts of a schema, which nothing has parsed yet.
+    pub async fn schema(&self, name: &Name) -> Answer<(Option<u32>, Schema)> {
+        let root = match self.find(name).await? {
+            Ok(root) => root,
+            Err(why) => return Ok(Err(why)),
+        };
+        let references = self.references(Arc::clone(&root)).await?;
+        let schema = |references| Ok(Schema { kind: root.kind()?, text: root.schema.clone(), references });
+        let id = if let Name::Id(SchemaId::Number(id)) = name { Some(*id) } else { root.id };
+        Ok(references.and_then(schema).map(|schema| (id, schema)))
+    }
+
+    /// All that `root` refers to, each behind its own references.
+    async fn references(&self, root: Arc<Registered>) -> Answer<Vec<(String, String)>> {
+        let mut bytes = root.schema.len();
+        let mut done = Vec::new();
+        let mut seen = BTreeSet::new();
+        // The schemas that lead to the next one, each with its two names and its next reference.
+        let mut path = vec![(String::new(), None, root, 0)];
+        while let Some((_, _, schema, next)) = path.last_mut() {
+            if let Err(error) = limits::check_schema(bytes, seen.len()) {
+                return Ok(Err(error.to_string()));
+            }
+            let Some(reference) = schema.references().get(*next).cloned() else {
+                done.extend(path.pop().map(|(import, _, schema, _)| (import, schema.schema.clone())));
+                continue;
+            };
+            *next += 1;
+            let name = schema.name_of(&reference);
+            if path.iter().any(|(_, open, ..)| open.as_ref() == Some(&name)) {
+                return Ok(Err(format!("the schema's references form a cycle at {name}")));
+            }
+            if seen.insert((reference.name.clone(), name.to_string())) {
+                let found = match self.ask(&name, true).await? {
+                    Ok(found) => found,
+                    Err(why) => return Ok(Err(format!("a reference of the schema is missing: {why}"))),
+                };
+                bytes += found.schema.len();
+                path.push((reference.name, Some(name), found, 0));
+            }
+        }
+        done.pop();
+        Ok(Ok(done))
+    }
+
+    pub async fn find(&self, name: &Name) -> Answer<Arc<Registered>> {
+        self.ask(name, false).await
+    }
+
+    /// A reference may name a deleted version.
+    async fn ask(&self, name: &Name, is_reference: bool) -> Answer<Arc<Registered>> {
+        let topic = match &self.registry.source {
+            Source::Url(api) => return self.retrying(|| api.find(name, is_reference)).await,
+            Source::Topic(topic) => topic,
+        };
+        // A reference was registered before the schema that has just been read.
+        if !is_reference {
+            self.read(topic).await?;
+        }
+        Ok(topic.find(name, is_reference).await)
+    }
+
+    /// The subjects that have a version, sorted.
+    pub async fn subjects(&self) -> Result<Vec<String>, RegistryError> {
+        match &self.registry.source {
+            Source::Url(api) => self.retrying(|| api.subjects()).await,
+            Source::Topic(topic) => {
+                self.read(topic).await?;
+                Ok(topic.subjects().await)
+            }
+        }
+    }
+
+    async fn read(&self, topic: &topic::SchemaTopic) -> Result<(), RegistryError> {
+        self.retrying(|| topic.catch_up(&self.client)).await?;
+        if !self.has_read.swap(true, Ordering::Relaxed) {
+            topic.doubt(&self.client).await.into_iter().for_each(&self.warn);
+        }
+        Ok(())
+    }
+
+    async fn retrying<T, F>(&self, request: impl Fn() -> F) -> Result<T, RegistryError>
+    where
+        F: Future<Output = Result<T, RegistryError>>,
+    {
+        let begun = Instant::now();
+        let mut pause = RETRY_MIN;
+        loop {
+            match request().await {
+                Err(error)
+                    if error.cause == Cause::Outage
+                        && self.patience.is_none_or(|most| begun.elapsed() + pause < most) =>
+                {
+                    if self.patience.is_none() && pause == RETRY_MIN {
+                        (self.warn)(format!("{}; still trying", error.message.lines().next().unwrap_or_default()));
+                    }
+                }
+                result => return result,
+            }
+            tokio::time::sleep(pause).await;
+            pause = RETRY_MAX.min(2 * pause);
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! [`Api`]: the REST API of Confluent's schema registry, which the others have too. It only reads.
+
+use super::settings::Endpoint;
+use super::{Answer, Cause, Name, Registered, RegistryError};
+use dlog_core::limits::MIB;
+use dlog_schema::SchemaId;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use reqwest::header::{ACCEPT, AUTHORIZATION};
+use reqwest::{Client, StatusCode, redirect};
+use serde::de::DeserializeOwned;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::OnceCell;
+
+/// How long an id counts as unknown.
+pub const UNKNOWN_FOR: Duration = Duration::from_secs(10);
+/// Room for the largest schema with its escapes, or for a long list of subjects.
+const ANSWER_BYTES_MAX: usize = 32 * MIB;
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
+
+pub struct Api {
+    endpoint: Endpoint,
+    client: OnceCell<Client>,
+}
+
+impl Api {
+    pub fn new(endpoint: Endpoint) -> Api {
+        Api { endpoint, client: OnceCell::new() }
+    }
+
+    pub async fn find(&self, name: &Name, with_deleted: bool) -> Answer<Arc<Registered>> {
+        let path = match name {
+            Name::Id(id @ SchemaId::Number(_)) => format!("schemas/ids/{id}"),
+            Name::Id(guid) => format!("schemas/guids/{guid}"),
+            // In a URL these would lead to another path.
+            Name::Subject(subject, _) if subject.bytes().all(|byte| byte == b'.') => return Ok(Err(self.lacks(name))),
+            Name::Subject(subject, version) => {
+                let query = if with_deleted && version.is_some() { "?deleted=true" } else { "" };
+                let version = version.map_or_else(|| "latest".to_owned(), |number| number.to_string());
+                format!("subjects/{}/versions/{version}{query}", utf8_percent_encode(subject, ESCAPED))
+            }
+        };
+        Ok(self.get(&path).await?.map(Arc::new).ok_or_else(|| self.lacks(name)))
+    }
+
+    pub async fn subjects(&self) -> Result<Vec<String>, RegistryError> {
+        let subjects: Option<Vec<String>> = self.get("subjects").await?;
+        let mut subjects =
+            subjects.ok_or_else(|| self.error(Cause::Other, "has no list of subjects", "--schema-registry"))?;
+        subjects.sort_unstable();
+        Ok(subjects)
+    }
+
+    fn lacks(&self, name: &Name) -> String {
+        format!("the registry at {} has no {name}", self.endpoint.url)
+    }
+
+    fn error(&self, cause: Cause, what: &str, flag: &str) -> RegistryError {
+        cause.error(format!("the schema registry at {} {what}\nnext: check {flag}", self.endpoint.url))
+    }
+
+    fn failure(&self, error: reqwest::Error) -> RegistryError {
+        let text = format!("{:#}", anyhow::Error::from(error.without_url()));
+        match text.contains("certificate") {
+            true => self.error(Cause::Other, &format!("isn't trusted: {text}"), "--schema-registry-ca"),
+            false => self.error(Cause::Outage, &format!("doesn't answer: {text}"), "--schema-registry"),
+        }
+    }
+
+    async fn client(&self) -> Result<&Client, RegistryError> {
+        let Endpoint { url, ca, timeout, .. } = &self.endpoint;
+        let build = || async {
+            // After a redirect, another host would get the login.
+            let mut builder = Client::builder().redirect(redirect::Policy::none()).timeout(*timeout).user_agent("dlog");
+            let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
+            if host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback()) {
+                builder = builder.no_proxy();
+            }
+            if ca.is_some() || url.scheme() == "http" {
+                builder = builder.tls_certs_only(ca.clone().unwrap_or_default());
+            }
+            // This reads the system's CAs from the disk.
+            anyhow::Ok(tokio::task::spawn_blocking(|| builder.build()).await??)
+        };
+        let built = self.client.get_or_try_init(build).await;
+        built.map_err(|error| self.error(Cause::Other, &format!("can't be asked: {error:#}"), "--schema-registry-ca"))
+    }
+
+    /// `None` if the registry has nothing at this path.
+    async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>, RegistryError> {
+        let url = format!("{}/{path}", self.endpoint.url.as_str().trim_end_matches('/'));
+        let accepted = "application/vnd.schemaregistry.v1+json, application/json";
+        let mut request = self.client().await?.get(url).header(ACCEPT, accepted);
+        if let Some(login) = &self.endpoint.authorization {
+            request = request.header(AUTHORIZATION, login);
+        }
+        let mut response = request.send().await.map_err(|error| self.failure(error))?;
+        let status = response.status();
+        let refusal = |cause, flag| Err(self.error(cause, &format!("answers with {status}"), flag));
+        match status {
+            StatusCode::OK => {}
+            // The second is for a version that no subject can have.
+            StatusCode::NOT_FOUND | StatusCode::UNPROCESSABLE_ENTITY => return Ok(None),
+            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
+                return refusal(Cause::Other, "--schema-registry-login");
+            }
+            StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS => return refusal(Cause::Outage, "its load"),
+            _ if status.is_server_error() => return refusal(Cause::Outage, "its log"),
+            _ => return refusal(Cause::Other, "--schema-registry"),
+        }
+        let mut body = Vec::new();
+        while let Some(chunk) = response.chunk().await.map_err(|error| self.failure(error))? {
+            body.extend_from_slice(&chunk);
+            if body.len() > ANSWER_BYTES_MAX {
+                let what = format!("answers with more than {} MiB", ANSWER_BYTES_MAX / MIB);
+                return Err(self.error(Cause::Other, &what, "--schema-registry"));
+            }
+        }
+        let wrong =
+            |_| self.error(Cause::Other, "answers with something else than a registry does", "--schema-registry");
+        serde_json::from_slice(&body).map(Some).map_err(wrong)
+    }
+}

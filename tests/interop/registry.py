@@ -1,0 +1,109 @@
+"""A small schema registry, which also writes its versions to the topic `_schemas`, and schemas for the tests."""
+
+import http.server
+import json
+import threading
+import urllib.parse
+import uuid
+
+from nodes import dlog
+
+_INTEGERS = ["flight", "dep_delay", "arr_delay", "air_time", "distance"]
+_TEXTS = ["carrier", "tailnum", "origin", "dest"]
+FLIGHT_AVRO = json.dumps(
+    {
+        "type": "record",
+        "name": "Flight",
+        "fields": [{"name": "time", "type": {"type": "long", "logicalType": "timestamp-millis"}}]
+        + [{"name": name, "type": ["null", "string"]} for name in _TEXTS]
+        + [{"name": name, "type": ["null", "long"]} for name in _INTEGERS],
+    }
+)
+FLIGHT_PROTOBUF = (
+    'syntax = "proto3"; import "google/protobuf/timestamp.proto"; message Flight { google.protobuf.Timestamp time = 1;'
+    + "".join(f" optional string {name} = {number};" for number, name in enumerate(_TEXTS, 2))
+    + "".join(f" optional sint64 {name} = {number};" for number, name in enumerate(_INTEGERS, 6))
+    + " }"
+)
+
+
+def avro(name, **fields):
+    """The text of a record with these types."""
+    return json.dumps({"type": "record", "name": name, "fields": [{"name": k, "type": v} for k, v in fields.items()]})
+
+
+def registration(subject, number, schema, kind="AVRO", version=1, references=()):
+    """The record by which a registry adds a version, as a line for `produce --format json`."""
+    key = {"keytype": "SCHEMA", "subject": subject, "version": version, "magic": 1}
+    value = {"subject": subject, "version": version, "id": number, "schema": schema, "schemaType": kind}
+    value["references"] = list(references)
+    return json.dumps({"key": json.dumps(key), "value": json.dumps(value)}).encode() + b"\n"
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    def log_message(self, *_):
+        pass
+
+    def answer(self, body, status=200):
+        if body is None:
+            body, status = {"error_code": 40401, "message": "not found"}, 404
+        text = json.dumps(body).encode()
+        self.send_response(status)
+        self.send_header("Content-Length", str(len(text)))
+        self.end_headers()
+        self.wfile.write(text)
+
+    def parts(self):
+        path = urllib.parse.urlsplit(self.path).path.removeprefix("/under/a/path")
+        return [urllib.parse.unquote(part) for part in path.split("/")[1:]]
+
+    def do_POST(self):
+        body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        kind, references = body.get("schemaType") or "AVRO", body.get("references") or ()
+        self.answer(self.server.register(self.parts()[1], body["schema"], kind, references))
+
+    def do_GET(self):
+        registry = self.server
+        registry.asked.append(self.path)
+        if registry.login not in (None, self.headers["Authorization"]):
+            return self.answer({"error_code": 401}, 401)
+        if registry.failures:
+            return self.answer({"error_code": 500}, registry.failures.pop())
+        match self.parts():
+            case ["subjects"]:
+                return self.answer(list({one["subject"] for one in registry.versions}))
+            case ["schemas", "ids" | "guids" as kind, name]:
+                found = [one for one in registry.versions if str(one[kind[:-1]]) == name]
+                found = [{key: one[key] for key in ("schema", "schemaType", "references")} for one in found]
+            case ["subjects", subject, "versions", version]:
+                found = [one for one in registry.versions if one["subject"] == subject]
+                found = [one for one in found if version in ("latest", str(one["version"]))]
+            case _:
+                found = []
+        return self.answer(found[-1] if found else None)
+
+
+class Registry(http.server.ThreadingHTTPServer):
+    """`login` is the Authorization header that it demands, and `failures` are the statuses of its next answers."""
+
+    def __init__(self, servers, tls=None):
+        super().__init__(("127.0.0.1", 0), Handler)
+        self.servers, self.versions, self.asked, self.login, self.failures = servers, [], [], None, []
+        if tls:
+            self.socket = tls.wrap_socket(self.socket, server_side=True)
+        self.url = f"{'https' if tls else 'http'}://127.0.0.1:{self.server_port}"
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def stop(self):
+        self.shutdown()
+        self.server_close()
+
+    def register(self, subject, schema, kind="AVRO", references=()):
+        earlier = [one for one in self.versions if one["subject"] == subject]
+        if same := [one for one in earlier if one["schema"] == schema]:
+            return same[0]
+        number, version = len(self.versions) + 1, len(earlier) + 1
+        line = registration(subject, number, schema, kind, version, references)
+        dlog(self.servers, "produce", "_schemas", "--format", "json", stdin=line)
+        self.versions.append(json.loads(json.loads(line)["value"]) | {"guid": str(uuid.uuid4())})
+        return self.versions[-1]
