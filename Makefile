@@ -46,7 +46,7 @@ WITH_OPTIMISED = DLOG_BIN=$$(realpath "$(TARGET)/$(PROFILE)/dlog")
 .PHONY: demo test test-all build check lint lint-sources dist notices package bench docs interop kafka console compose helm crates
 .PHONY: sql sql-dist sql-test bench-sql
 .PHONY: optimised release-check simulator state-store install-test fresh-machine slow full chaos soak lifecycle tiering sim sim-many mutants fuzz fuzz-corpus
-.PHONY: sql-judge bench-storage bench-compaction bench-transactions bench-groups bench-mirror bench-kv bench-queues histories bench-features console-load setup map help help-all
+.PHONY: sql-judge bench-storage bench-compaction bench-transactions bench-groups bench-mirror bench-kv bench-queues bench-schemas histories bench-features console-load setup map help help-all
 
 ##@ Main commands
 
@@ -237,6 +237,9 @@ bench-kv: optimised ## measure tables beside etcd and NATS KV (needs both, and G
 
 bench-queues: optimised ## measure queues beside Kafka and NATS JetStream (needs Java, Maven, Go and nats-server)
 	$(WITH_OPTIMISED) scripts/interop.sh --measure queues $(BENCH)
+
+bench-schemas: optimised sql-dist ## measure Avro and Protobuf beside confluent-kafka (needs DLOG_FLIGHTS)
+	PATH=$$(realpath "$(TARGET)/dist"):$$PATH $(WITH_OPTIMISED) scripts/interop.sh --measure schemas
 
 bench-features: optimised ## measure filters, ids, encryption, erasure and backup (needs jq and DLOG_FLIGHTS)
 	DLOG_TEST_FULL=1 $(WITH_OPTIMISED) \

@@ -6,7 +6,7 @@
 #   scripts/interop.sh --console [ARG…] the console in a browser and openapi.json instead; -k WORD chooses tests
 #   scripts/interop.sh --sql [PATTERN [-k WORD]]   the tests of SQL instead
 #   scripts/interop.sh --judge [-k WORD]   compares SQL with a real PostgreSQL instead; needs that, Java, Maven and npm
-#   scripts/interop.sh --measure WHAT [ARG…]   measures compaction, groups, mirror, queues, tables or transactions instead of testing
+#   scripts/interop.sh --measure WHAT [ARG…]   measures compaction, groups, mirror, queues, schemas, tables or transactions instead of testing
 #   scripts/interop.sh --make-golden    writes tests/interop/golden anew
 #
 # Where the packages can't be had, it says so in a line that begins with *** SKIPPED, and passes.
