@@ -42,6 +42,7 @@ CLUSTER = [
         "Kafka's other features and its controller listener describe parts that dlog does not have.",
         "cluster.versions/all/(Supported|Finalized)Features/(*.version: * -> absent|dlog.level: absent -> *)",
         "cluster.versions/all/SupportedFeatures/transaction.version(: absent -> *|/MinVersion: 0 -> 2)",
+        "cluster.versions/all/SupportedFeatures/share.version(: absent -> *|/MinVersion: 0 -> 1)",
         "admin.describe_quorum/usual/Nodes/1/Listeners/(CONTROLLER: * -> absent|PEER: absent -> *)",
     ),
     Known(
