@@ -5,6 +5,7 @@ use datafusion::common::{DataFusionError, SchemaError};
 use datafusion::sql::sqlparser::parser::ParserError;
 use dlog_client::ErrorCode;
 use dlog_tools::format::show::problem;
+use dlog_tools::schemas::{Cause, RegistryError};
 
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
@@ -61,6 +62,17 @@ impl From<dlog_client::Error> for Error {
             _ => Kind::Cluster,
         };
         kind.error(problem::text(&error.into()).trim_start_matches("error: "))
+    }
+}
+
+impl From<RegistryError> for Error {
+    fn from(error: RegistryError) -> Error {
+        let kind = match error.cause {
+            Cause::Outage => Kind::Cluster,
+            Cause::Forbidden => Kind::Permission,
+            Cause::MissingTopic | Cause::Other => Kind::Data,
+        };
+        kind.error(error)
     }
 }
 

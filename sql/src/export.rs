@@ -11,6 +11,7 @@ mod partition;
 use crate::error::{Error, Kind};
 use crate::records::columns::{self, Field};
 use crate::records::convert::{Converter, Doubts, Purpose};
+use crate::records::decoder::Decoding;
 use crate::records::source::{Source, Topic};
 use crate::records::warnings::Warnings;
 use destination::Destination;
@@ -85,10 +86,15 @@ impl Export {
         destination: Destination,
         declared: Option<Vec<Field>>,
     ) -> anyhow::Result<Export> {
+        let decoding = Decoding::of(&args.decode, args.client.timeout())?;
         let client = args.client.connect().await?;
         let cluster = client.cluster_id().map(|id| id.to_string()).unwrap_or_default();
-        let source = Source::new(client, None, args.client.timeout());
-        let topic = source.topic(args.topic.as_str(), &Warnings::default()).await?;
+        let warnings = Warnings::default();
+        if args.decode.decode_key {
+            warnings.add("--decode-key doesn't change an export, whose _key has the stored bytes".into());
+        }
+        let source = Source::new(client, None, decoding, args.client.timeout()).begin(&warnings);
+        let topic = source.topic(args.topic.as_str(), &warnings).await?;
         destination.create_folder()?;
         let last_files = destination.last_files("").await?;
         let doubts = Doubts { of_numbers: declared.is_none(), of_others: declared.is_none(), ..Doubts::default() };

@@ -6,6 +6,7 @@ mod prompt;
 
 use crate::engine::settings::{Change, Settings};
 use crate::engine::{Engine, Query, Session, script};
+use crate::records::decoder::Decoding;
 use crate::records::source::Source;
 use crate::records::warnings::Warnings;
 use anyhow::Context;
@@ -32,11 +33,12 @@ pub async fn run(args: QueryArgs) -> anyhow::Result<Exit> {
     let statements = text.as_deref().map(|text| script::split(text.trim_start_matches('\u{feff}')).statements);
     check_usage(&args, statements.as_deref())?;
     let decryption = args.decrypt.read()?;
+    let decoding = Decoding::of(&args.decode, args.client.timeout())?;
     let client = tokio::select! {
         client = args.client.connect() => client?,
         () = interrupted() => return Ok(Exit::Interrupted),
     };
-    let source = Source::new(client, decryption, args.client.timeout());
+    let source = Source::new(client, decryption, decoding, args.client.timeout());
     let mut session = Session::new(Engine::new(&args.memory, STATEMENTS_AT_ONCE, Duration::MAX)?, source);
     let result = match statements {
         Some(statements) => run_all(&mut session, &args, &statements).await,

@@ -4,6 +4,7 @@
 mod builder;
 pub mod columns;
 pub mod convert;
+pub mod decoder;
 pub mod json;
 pub mod numbers;
 pub mod parquet;

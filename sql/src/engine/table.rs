@@ -47,7 +47,7 @@ pub struct Snapshot {
 
 impl Snapshots {
     pub fn new(source: Source, zone: Zone, warnings: Warnings) -> Snapshots {
-        Snapshots { source, warnings, zone, known: Mutex::default() }
+        Snapshots { source: source.begin(&warnings), warnings, zone, known: Mutex::default() }
     }
 
     pub async fn get(&self, name: &str) -> Result<Arc<Snapshot>> {
@@ -229,10 +229,17 @@ impl PartitionStream for Scan {
 
     fn execute(&self, context: Arc<TaskContext>) -> SendableRecordBatchStream {
         let chunks = if self.is_latest { self.latest(&context) } else { read(&self.topic, &self.parts, self.readers) };
-        let converter = Arc::clone(&self.converter);
+        let shared = (Arc::clone(&self.converter), Arc::new(self.topic.clone()));
         let convert = move |chunk: Vec<ConsumedRecord>| {
-            let converter = Arc::clone(&converter);
-            async move { SpawnedTask::spawn(async move { converter.convert(&chunk) }).await? }
+            let (converter, topic) = shared.clone();
+            let work = async move {
+                let decoded = converter.decode(&topic, &chunk).await?;
+                match decoded.failure {
+                    Some((_, error)) => Err(error),
+                    None => converter.convert(&chunk, &decoded),
+                }
+            };
+            async move { SpawnedTask::spawn(work).await? }
         };
         let batches = chunks.map_ok(convert).try_buffered(self.threads).map_err(Error::into);
         Box::pin(RecordBatchStreamAdapter::new(Arc::clone(self.schema()), batches))

@@ -6,14 +6,22 @@ use crate::records::sample::Sample;
 use crate::records::source::Topic;
 use dlog_store::{ObjectStore, StoreError};
 use dlog_tools::format::exit::{Exit, ExitError};
+use dlog_tools::format::records::framing::Part;
 use serde::{Deserialize, Serialize};
 
 const NAME: &str = "_export.json";
-const VERSION: u32 = 1;
+
+/// Version 0.4 would go on with an export without decoding, so one that decodes has a version that
+/// it refuses.
+fn version(decodes: bool) -> u32 {
+    if decodes { 2 } else { 1 }
+}
 
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Manifest {
     version: u32,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    decode: bool,
     cluster: String,
     topic: String,
     topic_id: u64,
@@ -34,6 +42,7 @@ pub async fn settle(
     topic: &Topic,
     declared: Option<Vec<Field>>,
 ) -> anyhow::Result<Manifest> {
+    let decodes = topic.decoder().is_some_and(|decoder| decoder.decodes(Part::Value));
     let mut is_new = false;
     let bytes = match store.get(NAME, None).await {
         Err(StoreError::NotFound(_)) if has_files => {
@@ -46,7 +55,8 @@ pub async fn settle(
                 None => sampled(topic, Sample::take(topic, &offsets).await?),
             };
             let own = Manifest {
-                version: VERSION,
+                version: version(decodes),
+                decode: decodes,
                 cluster: cluster.clone(),
                 topic: topic.name.clone(),
                 topic_id: topic.id.0,
@@ -66,6 +76,9 @@ pub async fn settle(
         () if found.topic_id != topic.id.0 || found.topic != topic.name => {
             format!("it holds an export of another topic: {} with the id {}", found.topic, found.topic_id)
         }
+        () if found.decode != decodes => {
+            format!("its files were written {} --decode", if found.decode { "with" } else { "without" })
+        }
         () if store.create(NAME, bytes).await? => {
             "the store creates an object twice, so records could be repeated".to_owned()
         }
@@ -74,7 +87,7 @@ pub async fn settle(
 }
 
 fn decode(name: &str, bytes: &[u8]) -> anyhow::Result<Manifest> {
-    let found = serde_json::from_slice(bytes).ok().filter(|found: &Manifest| found.version == VERSION);
+    let found = serde_json::from_slice(bytes).ok().filter(|found: &Manifest| found.version == version(found.decode));
     found.ok_or_else(|| refusal(&format!("its {name} is damaged, or from a later version of dlog")))
 }
 

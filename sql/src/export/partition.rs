@@ -191,8 +191,17 @@ impl Exporter {
         let mut file = writer(export.converter.schema.clone())?;
         let (mut budget, mut records) = (export.args.file_size, 0);
         while let Some(chunk) = reader.next_chunk(&mut budget).await? {
-            block_in_place(|| anyhow::Ok(file.write(&export.converter.convert(&chunk)?)?))?;
-            records += chunk.len() as u64;
+            let decoded = export.converter.decode(&export.topic, &chunk).await?;
+            let good = &chunk[..decoded.failure.as_ref().map_or(chunk.len(), |(index, _)| *index)];
+            block_in_place(|| anyhow::Ok(file.write(&export.converter.convert(good, &decoded)?)?))?;
+            records += good.len() as u64;
+            // The next run begins at the record that can't be decoded.
+            if let Some((index, error)) = decoded.failure {
+                if records > 0 {
+                    self.finish_file(file, chunk[index].offset.0, records).await?;
+                }
+                return Err(error.into());
+            }
         }
         let next = reader.position();
         drop(reader);

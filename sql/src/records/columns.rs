@@ -7,12 +7,14 @@ use datafusion::arrow::datatypes::{self as arrow, DataType, Schema, SchemaRef, T
 use datafusion::sql::sqlparser::dialect::GenericDialect;
 use datafusion::sql::sqlparser::parser::Parser;
 use datafusion::sql::sqlparser::tokenizer::Token;
+use dlog_schema::FieldType;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt;
 
 /// The most fields of a table.
 pub const FIELDS_MAX: usize = 1_000;
+const BIGINT_DIGITS: u8 = 19;
 /// The columns that follow the fields in a table.
 pub const COMMON: [Column; 4] = [Column::Partition, Column::Offset, Column::Timestamp, Column::KeyText];
 /// The columns that hold a whole record.
@@ -83,6 +85,39 @@ impl Type {
         let (precision, scale) = sizes.split_once(',').unwrap_or((sizes, "0"));
         let (precision, scale) = precision.parse().ok().zip(scale.trim().parse().ok())?;
         ((1..=DIGITS_MAX).contains(&precision) && scale <= precision).then_some(Type::Decimal(precision, scale))
+    }
+
+    /// The type of a field of Avro or Protobuf. A decimal may be declared with more digits than SQL
+    /// has, and then only a value that needs them doesn't fit.
+    pub fn of_schema(kind: FieldType) -> Type {
+        match kind {
+            FieldType::Boolean => Type::Boolean,
+            FieldType::Integer => Type::Bigint,
+            FieldType::Decimal { precision, scale } if scale <= DIGITS_MAX.into() => {
+                Type::Decimal(precision.min(DIGITS_MAX.into()) as u8, scale as u8)
+            }
+            FieldType::Float => Type::Double,
+            FieldType::Timestamp => Type::Timestamptz,
+            FieldType::Decimal { .. } | FieldType::Other => Type::Text,
+        }
+    }
+
+    /// The narrowest type for the values of both.
+    pub fn join(self, other: Type) -> Type {
+        let digits = |kind| match kind {
+            Type::Bigint => Some((BIGINT_DIGITS, 0)),
+            Type::Decimal(precision, scale) => Some((precision - scale, scale)),
+            _ => None,
+        };
+        match digits(self).zip(digits(other)) {
+            _ if self == other => self,
+            Some(((whole, scale), (other_whole, other_scale))) => {
+                let scale = scale.max(other_scale);
+                Type::Decimal(DIGITS_MAX.min(whole.max(other_whole) + scale), scale)
+            }
+            None if self.is_number() && other.is_number() => Type::Double,
+            None => Type::Text,
+        }
     }
 
     pub fn is_number(self) -> bool {

@@ -2,9 +2,11 @@
 
 use super::builder::Builder;
 use super::columns::{self, Column, Field, Type};
+use super::decoder::Decoded;
+use super::source::Topic;
 use super::times::Zone;
 use super::warnings::Warnings;
-use super::{json, numbers};
+use super::{json, numbers, sample};
 use crate::error::{Kind, Result};
 use datafusion::arrow::array::{
     ArrayRef, BinaryArray, Int32Array, Int64Array, RecordBatch, RecordBatchOptions, StringArray,
@@ -12,8 +14,8 @@ use datafusion::arrow::array::{
 use datafusion::arrow::compute::cast;
 use datafusion::arrow::datatypes::{DataType, SchemaRef};
 use dlog_client::{ConsumedRecord, Record, TimestampMs};
-use dlog_core::filter::json_text;
 use dlog_tools::format::records::envelope::HeaderJson;
+use dlog_tools::format::records::framing::Part;
 use std::borrow::Cow;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -85,14 +87,38 @@ impl Converter {
         Converter { schema: columns::schema(&self.columns, zone), ..self }
     }
 
-    pub fn convert(&self, records: &[ConsumedRecord]) -> Result<RecordBatch> {
+    fn needs_text(&self) -> bool {
+        !self.fields.is_empty() || self.columns.contains(&Column::ValueText) || self.purpose == Purpose::Export
+    }
+
+    /// Decodes what the columns need of these records, so a count decodes nothing.
+    pub async fn decode(&self, topic: &Topic, records: &[ConsumedRecord]) -> Result<Decoded> {
+        let needs =
+            [self.columns.contains(&Column::KeyText).then_some(Part::Key), self.needs_text().then_some(Part::Value)];
+        let decodes_values = topic.decoder().is_some_and(|decoder| decoder.decodes(Part::Value));
+        if self.needs_text()
+            && !decodes_values
+            && let Some(format) = records.iter().find_map(|found| json::foreign_format_of(&found.record))
+        {
+            sample::warn_of_format(&self.warnings, &self.topic, &format);
+        }
+        match topic.decoder() {
+            Some(decoder) => decoder.decode(&self.topic, records, &Vec::from_iter(needs.into_iter().flatten())).await,
+            None => Ok(Decoded::default()),
+        }
+    }
+
+    pub fn convert(&self, records: &[ConsumedRecord], decoded: &Decoded) -> Result<RecordBatch> {
         let each = || records.iter().map(|found| &found.record);
         let needs_text = !self.fields.is_empty() || self.columns.contains(&Column::ValueText);
-        let values = Vec::from_iter(each().filter(|_| needs_text).map(|r| r.value.as_deref().map(json::value)));
+        let values = Vec::from_iter(each().filter(|_| needs_text).enumerate().map(|(index, record)| {
+            let stored = || record.value.as_deref().map(json::value);
+            decoded.value(index).map(|json| Cow::Borrowed(json.text.as_str())).or_else(stored)
+        }));
         let garbled = values.iter().filter(|value| matches!(value, Some(Cow::Owned(_)))).count();
         self.count(&self.garbled, garbled as u64, "bytes that are no UTF-8, which are U+FFFD in text");
         let mut needs_value = vec![true; records.len()];
-        let mut fields = self.convert_fields(records, &values, &mut needs_value)?.into_iter();
+        let mut fields = self.convert_fields(records, &values, decoded, &mut needs_value)?.into_iter();
         let array = |column: &Column| -> ArrayRef {
             match column {
                 Column::Field(_) => fields.next().expect("each field has a builder").finish(),
@@ -101,7 +127,10 @@ impl Converter {
                 Column::Timestamp => Arc::new(Int64Array::from_iter(
                     each().map(|r| (r.timestamp != TimestampMs::NONE).then_some(r.timestamp.0)),
                 )),
-                Column::KeyText => Arc::new(StringArray::from_iter(each().map(|r| r.key.as_deref().map(json::key)))),
+                Column::KeyText => Arc::new(StringArray::from_iter(each().enumerate().map(|(index, record)| {
+                    let stored = || record.key.as_deref().map(json::key);
+                    decoded.key(index).map(|json| json::text(&json.text)).or_else(stored)
+                }))),
                 Column::KeyBytes => Arc::new(BinaryArray::from_iter(each().map(|r| r.key.as_deref()))),
                 Column::ValueText => Arc::new(StringArray::from_iter(values.iter().map(Option::as_deref))),
                 Column::ValueBytes => {
@@ -125,6 +154,7 @@ impl Converter {
         &self,
         records: &[ConsumedRecord],
         values: &[Option<Cow<'_, str>>],
+        decoded: &Decoded,
         needs_value: &mut [bool],
     ) -> Result<Vec<Builder>> {
         let mut builders = Vec::from_iter(self.fields.iter().map(|field| Builder::new(field.kind, records.len())));
@@ -142,7 +172,7 @@ impl Converter {
         let (mut other_values, mut misfits) = (0, 0);
         // One warning for each field is enough.
         let mut watches = Vec::from_iter(self.fields.iter().map(|field| self.watch(field)));
-        for ((record, value), needs_value) in records.iter().zip(values).zip(needs_value) {
+        for (index, (record, value)) in records.iter().zip(values).enumerate() {
             let members = finder.find(value.as_deref().unwrap_or("{}"));
             other_values += u64::from(members.is_none());
             let mut fits = true;
@@ -164,8 +194,11 @@ impl Converter {
                 finder.wants_other = false;
             }
             if self.purpose == Purpose::Export && fits && matches!(value, Some(Cow::Borrowed(_))) {
-                let is_framed = record.record.value.as_deref().and_then(json_text::framed).is_some();
-                *needs_value = is_framed || !members.is_some_and(|members| self.holds_all(&finder.found, members));
+                let json = decoded.value(index);
+                let is_all = json.map_or(Part::Value.frame(&record.record).is_none(), |json| json.is_complete);
+                let has_fixed_fields = json.is_some_and(|json| json.schema.kind != Some(dlog_schema::Kind::Json));
+                let is_held = |members| is_all && self.holds_all(&finder.found, members, has_fixed_fields);
+                needs_value[index] = !members.is_some_and(is_held);
             }
         }
         self.count(&self.other_values, other_values, "a value that is no JSON object, and so NULL in all fields");
@@ -173,11 +206,15 @@ impl Converter {
         Ok(builders)
     }
 
-    /// A null would look like a missing field, and a row without any field like a tombstone.
-    fn holds_all(&self, found: &[Option<&str>], members: usize) -> bool {
-        let is_held = |json: &str, field: &Field| json != "null" && !json::is_rounded(json, field.kind);
+    /// A null would look like a missing field, unless a schema fixes the fields. A row without any
+    /// value would look like a tombstone.
+    fn holds_all(&self, found: &[Option<&str>], members: usize, has_fixed_fields: bool) -> bool {
+        let is_held = |json: &str, field: &Field| match json {
+            "null" => has_fixed_fields,
+            _ => !json::is_rounded(json, field.kind),
+        };
         let held = found.iter().zip(&self.fields).filter(|(json, field)| json.is_some_and(|json| is_held(json, field)));
-        members > 0 && held.count() == members
+        found.iter().flatten().any(|json| *json != "null") && held.count() == members
     }
 
     fn count(&self, total: &AtomicU64, more: u64, what: &str) {
@@ -338,7 +375,8 @@ mod tests {
         let fields = columns::parse("n bigint, x double, t timestamptz, s text").expect("valid");
         let columns = columns::of(&fields, &[Column::ValueBytes]);
         let record = ConsumedRecord { partition: 0, offset: Offset(0), record: Record::new(TimestampMs(1), value) };
-        let batch = Converter::new("t", columns, Purpose::Export, &Warnings::default()).convert(&[record]);
+        let converter = Converter::new("t", columns, Purpose::Export, &Warnings::default());
+        let batch = converter.convert(&[record], &Decoded::default());
         batch.expect("an export fails at no value").column(4).is_valid(0)
     }
 

@@ -4,7 +4,10 @@ use super::columns::Type;
 use super::numbers::{self, DIGITS_MAX, Exact};
 use super::times::{self, DAY, Written};
 use chrono::Timelike;
+use dlog_client::Record;
 use dlog_core::filter::json_text::{self, Place};
+use dlog_schema::Frame;
+use dlog_tools::format::records::framing::{self, Part};
 use std::borrow::Cow;
 
 /// The digits of the largest integer of 64 bits.
@@ -21,9 +24,16 @@ pub fn key(bytes: &[u8]) -> Cow<'_, str> {
 
 /// What a value seems to be, if it has a schema registry's five bytes and no JSON behind them.
 pub fn foreign_format(bytes: &[u8]) -> Option<String> {
-    let (id, _) =
-        json_text::framed(bytes).filter(|(id, content)| (1..1 << 24).contains(id) && !content.starts_with(b"{"))?;
-    Some(format!("Avro or Protobuf with the id {id} of a schema registry, which SQL doesn't decode"))
+    Frame::of(bytes, None).as_ref().and_then(framing::binary_format).map(with_advice)
+}
+
+/// The same for a record's value, whose id may be in a header.
+pub fn foreign_format_of(record: &Record) -> Option<String> {
+    Part::Value.frame(record).as_ref().and_then(framing::binary_format).map(with_advice)
+}
+
+fn with_advice(format: String) -> String {
+    format + ", whose fields only `dlog sql --decode` sees"
 }
 
 /// The text of a value, without a schema registry's five bytes before JSON. Invalid UTF-8 becomes

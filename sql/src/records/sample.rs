@@ -1,12 +1,16 @@
 //! Finds a topic's fields and their types in its newest records.
 
 use super::columns::{self, COMMON, Column, FIELDS_MAX, Field, Type};
+use super::decoder::Decoder;
 use super::json;
 use super::numbers::{self, DIGITS_MAX, Exact};
 use super::source::{self, Topic};
-use crate::error::Result;
+use super::warnings::Warnings;
+use crate::error::{Kind, Result};
 use dlog_client::v1::PartitionOffsets;
-use dlog_client::{ConsumedRecord, OffsetsQuery, OnGap};
+use dlog_client::{ConsumedRecord, OffsetsQuery, OnGap, Record};
+use dlog_schema::FieldType;
+use dlog_tools::format::records::framing::Part;
 use futures::future::try_join_all;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeSet, HashMap};
@@ -42,11 +46,15 @@ impl Sample {
         let filled = all.iter().filter(|marks| marks.log_start < marks.high_watermark);
         let partitions = Vec::from_iter(filled.map(|marks| marks.partition).take(PARTITIONS_MAX));
         let (count, mut inference) = (partitions.len() as u64, Inference::default());
+        let mut records = Vec::new();
         if let Some(each) = RECORDS_MAX.checked_div(count) {
             let all = topic.offsets(&partitions, OffsetsQuery { at: None, last_records: Some(each) }).await?;
-            let records = try_join_all(all.iter().map(|marks| last_records(topic, marks, BYTES_MAX / count))).await?;
-            let values = records.iter().flatten().filter_map(|found| found.record.value.as_deref());
-            values.for_each(|value| inference.add(value));
+            records = try_join_all(all.iter().map(|marks| last_records(topic, marks, BYTES_MAX / count))).await?;
+        }
+        let records = Vec::from_iter(records.into_iter().flatten().filter(|found| found.record.value.is_some()));
+        match topic.decoder().filter(|decoder| decoder.decodes(Part::Value)) {
+            Some(decoder) => inference.add_decoded(decoder, &topic.name, &records).await?,
+            None => records.iter().for_each(|found| inference.add_stored(&found.record)),
         }
         Ok(inference.finish())
     }
@@ -61,7 +69,7 @@ impl Sample {
             ));
         }
         if let Some(format) = &self.foreign_format {
-            warnings.add(format!("values of {topic} seem to be {format}"));
+            warn_of_format(warnings, topic, format);
         }
     }
 
@@ -71,6 +79,11 @@ impl Sample {
         columns.extend((self.has_other_values || self.fields.is_empty()).then_some(Column::ValueText));
         columns
     }
+}
+
+/// Says once for a topic that its values need `--decode`.
+pub fn warn_of_format(warnings: &Warnings, topic: &str, format: &str) {
+    warnings.once(format!("the format of {topic}"), || format!("values of {topic} seem to be {format}"));
 }
 
 /// Steps back from the end, so that `bytes` are spent on the newest records.
@@ -102,6 +115,8 @@ async fn last_records(topic: &Topic, marks: &PartitionOffsets, bytes: u64) -> Re
 struct Seen {
     /// `None` while all its values are null.
     kind: Option<Type>,
+    /// The type that its schemas give it.
+    declared: Option<Type>,
     has_times: bool,
     /// The most digits of its numbers before and after the point.
     whole_digits: u8,
@@ -126,8 +141,16 @@ impl Seen {
         }
     }
 
-    /// The type must not depend on the order of the values.
     fn kind(&self) -> Type {
+        match (self.declared, self.kind) {
+            (Some(declared), None) => declared,
+            (Some(declared), Some(_)) => declared.join(self.sampled()),
+            (None, _) => self.sampled(),
+        }
+    }
+
+    /// The type must not depend on the order of the values.
+    fn sampled(&self) -> Type {
         match self.kind.unwrap_or(Type::Text) {
             Type::Decimal(..) if self.whole_digits + self.scale > DIGITS_MAX => Type::Double,
             Type::Double if !self.needs_digits || self.whole_digits + self.scale > DIGITS_MAX => Type::Double,
@@ -144,16 +167,70 @@ struct Inference {
     places: HashMap<String, usize>,
     has_other_values: bool,
     foreign_format: Option<String>,
+    /// Why some value can't be decoded.
+    undecodable: Option<String>,
     left_out: Option<String>,
 }
 
 impl Inference {
+    fn add_stored(&mut self, record: &Record) {
+        self.add(record.value.as_deref().unwrap_or_default());
+        self.foreign_format = self.foreign_format.take().or_else(|| json::foreign_format_of(record));
+    }
+
+    /// Adds the fields of the records' schemas, and of the topic's newest one.
+    async fn add_decoded(&mut self, decoder: &Decoder, topic: &str, records: &[ConsumedRecord]) -> Result<()> {
+        let mut known = BTreeSet::new();
+        let mut messages = BTreeSet::new();
+        for found in records {
+            match decoder.part(Part::Value, found).await? {
+                None => self.add(found.record.value.as_deref().unwrap_or_default()),
+                // A scan that meets it says why.
+                Some(Err(why)) => self.undecodable = Some(why),
+                Some(Ok(json)) if known.contains(&(json.schema.id, json.schema.message.clone())) => {}
+                Some(Ok(json)) => {
+                    let message = json.schema.message;
+                    match json.codec.codec.fields(message.as_deref()) {
+                        Some(fields) => self.declare(fields),
+                        None => {
+                            self.add(json.text.as_bytes());
+                            continue;
+                        }
+                    }
+                    known.extend(json.schema.id.map(|id| (Some(id), message.clone())));
+                    messages.insert(message);
+                }
+            }
+        }
+        // A topic of plain JSON needs no registry, and an empty one may be that.
+        let newest = match records.is_empty() || !messages.is_empty() {
+            true => decoder.newest(topic).await,
+            false => Ok(None),
+        };
+        let newest = newest
+            .or_else(|error| if records.is_empty() && error.kind != Kind::Cluster { Ok(None) } else { Err(error) });
+        if let Some(newest) = newest? {
+            let mut met = messages.iter().filter_map(|message| newest.codec.fields(message.as_deref())).peekable();
+            let first = met.peek().is_none().then(|| newest.codec.fields(None)).flatten();
+            met.chain(first).for_each(|fields| self.declare(fields));
+        }
+        Ok(())
+    }
+
+    fn declare(&mut self, fields: Vec<(String, FieldType)>) {
+        for (position, (name, kind)) in fields.into_iter().enumerate() {
+            if let Some(place) = self.place(position, &name) {
+                let (declared, own) = (&mut self.fields[place].1.declared, Type::of_schema(kind));
+                *declared = Some(declared.map_or(own, |other| other.join(own)));
+            }
+        }
+    }
+
     fn add(&mut self, bytes: &[u8]) {
         let value = json::value(bytes);
         let mut members = Vec::new();
         if !json::members(&value, |name, member| members.push((name, member))) {
             self.has_other_values = true;
-            self.foreign_format = self.foreign_format.take().or_else(|| json::foreign_format(bytes));
             return;
         }
         let mut found = vec![None; self.fields.len()];
@@ -186,8 +263,12 @@ impl Inference {
     }
 
     fn finish(self) -> Sample {
-        let Inference { fields, has_other_values, foreign_format, left_out, .. } = self;
-        let is_doubtful = |seen: &Seen| seen.kind.is_none_or(|kind| kind == Type::Text && seen.has_times);
+        let Inference { fields, has_other_values, foreign_format, undecodable, left_out, .. } = self;
+        // Without fields, a statement fails before it scans anything.
+        let undecodable = undecodable.filter(|_| fields.is_empty()).map(|why| format!("undecodable: {why}"));
+        let foreign_format = foreign_format.or(undecodable);
+        let is_doubtful =
+            |seen: &Seen| seen.declared.is_none() && seen.kind.is_none_or(|kind| kind == Type::Text && seen.has_times);
         let doubtful = fields.iter().filter(|(_, seen)| is_doubtful(seen)).map(|(name, _)| name.clone()).collect();
         let fields = fields.into_iter().map(|(name, seen)| Field { name, kind: seen.kind() }).collect();
         Sample { fields, has_other_values, doubtful, foreign_format, left_out }

@@ -1,5 +1,6 @@
 //! [`Source`]: all requests to the cluster.
 
+use super::decoder::{Decoder, Decoding};
 use super::warnings::Warnings;
 use crate::error::{Kind, Result};
 use datafusion::common::runtime::SpawnedTask;
@@ -12,6 +13,7 @@ use dlog_core::{TopicId, text};
 use dlog_tools::cli::similar;
 use std::fmt;
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
 
@@ -25,6 +27,9 @@ const DESCRIBE_WAIT: Duration = Duration::from_secs(1);
 pub struct Source {
     client: Client,
     decryption: Option<Decryption>,
+    decoding: Option<Decoding>,
+    /// That of the present statement.
+    decoder: Option<Arc<Decoder>>,
     timeout: Duration,
     /// Connections outlive a statement, and must not wait for its threads. So they run here.
     runtime: Handle,
@@ -53,8 +58,19 @@ impl fmt::Debug for Source {
 }
 
 impl Source {
-    pub fn new(client: Client, decryption: Option<Decryption>, timeout: Duration) -> Source {
-        Source { client, decryption, timeout, runtime: Handle::current() }
+    pub fn new(
+        client: Client,
+        decryption: Option<Decryption>,
+        decoding: Option<Decoding>,
+        timeout: Duration,
+    ) -> Source {
+        Source { client, decryption, decoding, decoder: None, timeout, runtime: Handle::current() }
+    }
+
+    /// The source of one statement or export.
+    pub fn begin(self, warnings: &Warnings) -> Source {
+        let begin = |decoding: &Decoding| decoding.begin(self.client.clone(), self.runtime.clone(), warnings).into();
+        Source { decoder: self.decoding.as_ref().map(begin), ..self }
     }
 
     async fn call<T, F>(&self, request: impl FnOnce(Client) -> F) -> Result<T>
@@ -121,6 +137,10 @@ impl Source {
 }
 
 impl Topic {
+    pub fn decoder(&self) -> Option<&Decoder> {
+        self.source.decoder.as_deref()
+    }
+
     /// The offsets of these partitions, or of all if there are none.
     pub async fn offsets(&self, partitions: &[u32], query: OffsetsQuery) -> Result<Vec<PartitionOffsets>> {
         let (name, partitions) = (self.name.clone(), partitions.to_vec());

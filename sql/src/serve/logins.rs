@@ -3,6 +3,7 @@
 
 use crate::engine::{Engine, Session};
 use crate::error::{Kind, Result};
+use crate::records::decoder::Decoding;
 use crate::records::source::Source;
 use anyhow::Context;
 use dlog_client::{Client, ClientOptions, Login};
@@ -28,6 +29,7 @@ pub struct Logins {
     engine: Arc<Engine>,
     /// Has the connections, and no token.
     client: Client,
+    decoding: Option<Decoding>,
     timeout: Duration,
 }
 
@@ -41,7 +43,7 @@ impl Logins {
         let (tls, login) = certs.map_err(|error| ExitError::usage(format!("can't use --certs: {error:#}")))?.unzip();
         let timeout = args.client.timeout();
         let client = Client::lazy(ClientOptions::new(args.client.servers()).with_timeout(timeout), login)?;
-        Ok(Logins { tls, engine, client, timeout })
+        Ok(Logins { tls, engine, client, decoding: Decoding::of(&args.decode, timeout)?, timeout })
     }
 
     /// The session of a server without logins.
@@ -66,7 +68,7 @@ impl Logins {
     }
 
     fn session(&self, client: Client) -> Session {
-        Session::new(Arc::clone(&self.engine), Source::new(client, None, self.timeout))
+        Session::new(Arc::clone(&self.engine), Source::new(client, None, self.decoding.clone(), self.timeout))
     }
 }
 

@@ -1,0 +1,151 @@
+//! [`Decoder`]: the JSON of keys and values in Avro, Protobuf and JSON Schema, for `--decode`.
+
+use super::warnings::Warnings;
+use crate::error::{Error, Kind, Result};
+use datafusion::common::runtime::SpawnedTask;
+use dlog_client::{Client, ConsumedRecord};
+use dlog_schema::Frame;
+use dlog_tools::format::records::framing::{Part, SchemaJson};
+use dlog_tools::schemas::settings::{DecodeArgs, OnUndecodable};
+use dlog_tools::schemas::undecodable::Undecodable;
+use dlog_tools::schemas::{Answer, Compiled, Name, Registry, Schemas};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::runtime::Handle;
+
+/// The most JSON of one chunk of records.
+const CHUNK_JSON_BYTES_MAX: usize = 256 << 20;
+
+/// What the flags of a process ask for.
+#[derive(Clone)]
+pub struct Decoding {
+    registry: Arc<Registry>,
+    parts: Vec<Part>,
+    policy: OnUndecodable,
+    timeout: Duration,
+}
+
+impl Decoding {
+    /// `None` if nothing is to be decoded.
+    pub fn of(args: &DecodeArgs, timeout: Duration) -> anyhow::Result<Option<Decoding>> {
+        let (parts, policy) = (args.parts(), args.on_undecodable);
+        let config = (!parts.is_empty()).then(|| args.registry.read(timeout)).transpose()?;
+        Ok(config.map(|config| Decoding { registry: Registry::new(config), parts, policy, timeout }))
+    }
+
+    /// The decoder of one statement, which asks the registry anew with this client's permissions.
+    pub fn begin(&self, client: Client, runtime: Handle, warnings: &Warnings) -> Decoder {
+        let of_registry = warnings.clone();
+        let schemas = self.registry.open(client, Some(self.timeout), Box::new(move |text| of_registry.add(text)));
+        let undecodable = Mutex::new(Undecodable::new(self.policy));
+        Decoder { schemas: schemas.into(), parts: self.parts.clone(), undecodable, warnings: warnings.clone(), runtime }
+    }
+}
+
+pub struct Decoder {
+    schemas: Arc<Schemas>,
+    parts: Vec<Part>,
+    undecodable: Mutex<Undecodable>,
+    warnings: Warnings,
+    /// A statement's own threads have no sockets.
+    runtime: Handle,
+}
+
+/// A decoded key or value.
+pub struct Json {
+    pub text: String,
+    /// Whether the stored bytes have nothing else.
+    pub is_complete: bool,
+    pub schema: SchemaJson,
+    pub codec: Arc<Compiled>,
+}
+
+/// What was decoded of some records, by their index.
+#[derive(Default)]
+pub struct Decoded {
+    keys: Vec<Option<Json>>,
+    values: Vec<Option<Json>>,
+    /// The index of the first record that can't be decoded, and its error.
+    pub failure: Option<(usize, Error)>,
+}
+
+impl Decoded {
+    pub fn key(&self, index: usize) -> Option<&Json> {
+        self.keys.get(index)?.as_ref()
+    }
+
+    pub fn value(&self, index: usize) -> Option<&Json> {
+        self.values.get(index)?.as_ref()
+    }
+}
+
+impl Decoder {
+    pub fn decodes(&self, part: Part) -> bool {
+        self.parts.contains(&part)
+    }
+
+    async fn ask<T: Send + 'static, F>(&self, request: impl FnOnce(Arc<Schemas>) -> F) -> Result<Result<T, String>>
+    where
+        F: Future<Output = Answer<T>> + Send + 'static,
+    {
+        let task = {
+            let _entered = self.runtime.enter();
+            SpawnedTask::spawn(request(Arc::clone(&self.schemas)))
+        };
+        Ok(task.await??)
+    }
+
+    /// The newest schema of a topic's values, if it has one by the usual name.
+    pub async fn newest(&self, topic: &str) -> Result<Option<Compiled>> {
+        let name = Name::Subject(format!("{topic}-value"), None);
+        Ok(self.ask(async move |schemas| schemas.compile(&name).await).await?.ok())
+    }
+
+    /// `None` if this part isn't framed.
+    pub async fn part(&self, part: Part, found: &ConsumedRecord) -> Result<Option<Result<Json, String>>> {
+        let Some(frame @ Frame { id, .. }) = part.frame(&found.record) else { return Ok(None) };
+        let codec = match self.schemas.cached(id) {
+            Some(known) => known,
+            None => self.ask(async move |schemas| schemas.codec(id).await).await?,
+        };
+        Ok(Some(codec.and_then(|codec| {
+            let (decoded, schema) = codec.decode(&frame)?;
+            let text = String::from_utf8(decoded.json).expect("JSON is text");
+            Ok(Json { text, is_complete: decoded.is_complete, schema, codec })
+        })))
+    }
+
+    /// Decodes those of these parts that the flags name, up to the first failure.
+    pub async fn decode(&self, topic: &str, records: &[ConsumedRecord], parts: &[Part]) -> Result<Decoded> {
+        let mut decoded = Decoded::default();
+        let mut bytes = 0;
+        for (index, found) in records.iter().enumerate() {
+            for &part in parts.iter().filter(|part| self.decodes(**part)) {
+                let json = match self.part(part, found).await?.transpose() {
+                    Ok(json) => json,
+                    Err(why) => match self.pass((topic, found), part, why) {
+                        Ok(()) => None,
+                        Err(error) => return Ok(Decoded { failure: Some((index, error)), ..decoded }),
+                    },
+                };
+                bytes += json.as_ref().map_or(0, |json| json.text.len());
+                if part == Part::Key { &mut decoded.keys } else { &mut decoded.values }.push(json);
+            }
+            if bytes > CHUNK_JSON_BYTES_MAX {
+                let (partition, offset, most) = (found.partition, found.offset, CHUNK_JSON_BYTES_MAX >> 20);
+                let place = format!("up to offset {offset} in partition {partition} of {topic}");
+                return Err(Kind::Memory.error(format!("the records {place} stand for over {most} MiB of JSON")));
+            }
+        }
+        Ok(decoded)
+    }
+
+    /// Lets an undecodable part pass with a warning, if the flags allow that.
+    fn pass(&self, place: (&str, &ConsumedRecord), part: Part, why: String) -> Result<()> {
+        let mut undecodable = self.undecodable.lock().expect("no holder panics");
+        let warning = undecodable.meet(place, part, why).map_err(|text| Kind::Data.error(text))?;
+        warning.into_iter().for_each(|text| self.warnings.add(text));
+        self.warnings.replace("undecodable".into(), || undecodable.summary().unwrap_or_default());
+        Ok(())
+    }
+}
