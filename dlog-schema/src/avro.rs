@@ -101,7 +101,7 @@ impl Avro {
             Type::Integer(_) => FieldType::Integer,
             Type::Float | Type::Double => FieldType::Float,
             Type::Decimal { precision, scale, .. } => FieldType::Decimal { precision, scale },
-            Type::Temporal(Temporal::Instant, ..) => FieldType::Timestamp,
+            Type::Temporal(Temporal::Utc, ..) => FieldType::Timestamp,
             _ => FieldType::Other,
         };
         Some(fields.iter().map(|field| (field.name.clone(), kind(field))).collect())

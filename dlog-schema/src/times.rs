@@ -18,7 +18,7 @@ pub enum Temporal {
     TimeOfDay,
     /// A date and a time without a zone.
     Local,
-    Instant,
+    Utc,
 }
 
 impl Temporal {
@@ -32,7 +32,7 @@ impl Temporal {
             Temporal::Date => Some(at.date().to_string()),
             Temporal::TimeOfDay => (0..DAY).contains(&nanos).then(|| format!("{:.digits$}", at.time())),
             Temporal::Local => Some(format!("{at:.digits$}")),
-            Temporal::Instant => Some(format!("{at:.digits$}Z")),
+            Temporal::Utc => Some(format!("{at:.digits$}Z")),
         }
     }
 
@@ -41,7 +41,7 @@ impl Temporal {
             Temporal::Date => "a date like \"2026-03-01\"",
             Temporal::TimeOfDay => "a time of day like \"14:05:00\"",
             Temporal::Local => "a time without a zone, like \"2026-03-01T14:05:00\"",
-            Temporal::Instant => "a time with a zone, like \"2026-03-01T14:05:00Z\"",
+            Temporal::Utc => "a time with a zone, like \"2026-03-01T14:05:00Z\"",
         };
         value.as_str().and_then(|text| self.parse(text)).ok_or_else(|| mismatch(value, wanted))
     }
@@ -59,7 +59,7 @@ impl Temporal {
         let (time, offset) = match (self, pieces.time(), pieces.to_numeric_offset()) {
             (Temporal::Date, None, None) => (Time::MIN, 0),
             (Temporal::Local, Some(time), None) => (time, 0),
-            (Temporal::Instant, Some(time), Some(offset)) => (time, offset.seconds()),
+            (Temporal::Utc, Some(time), Some(offset)) => (time, offset.seconds()),
             _ => return None,
         };
         Some(pieces.date().to_datetime(time).duration_since(EPOCH).as_nanos() - i128::from(offset) * SECOND)

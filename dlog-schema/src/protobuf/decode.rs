@@ -59,7 +59,7 @@ fn as_string(form: &Form, message: &DynamicMessage) -> Option<String> {
     match form {
         Form::Timestamp => {
             let (seconds, nanos) = time().filter(|(_, nanos)| (0..SECOND).contains(&i128::from(*nanos)))?;
-            Temporal::Instant.show(i128::from(seconds) * SECOND + i128::from(nanos))
+            Temporal::Utc.show(i128::from(seconds) * SECOND + i128::from(nanos))
         }
         Form::Duration => {
             let (seconds, nanos) = time().filter(|(seconds, _)| seconds.unsigned_abs() <= DURATION_SECONDS_MAX)?;

@@ -60,7 +60,7 @@ pub fn message(descriptor: &MessageDescriptor, value: &Value, level: usize, out:
         (Form::Any, Value::Object(object)) if object.contains_key("@type") => any(descriptor, object, level, out)?,
         (Form::Plain | Form::Any, _) | (_, Value::Object(_)) => members(descriptor, input::object(value)?, level, out)?,
         (Form::Timestamp, _) => {
-            let nanos = Temporal::Instant.read(value)?;
+            let nanos = Temporal::Utc.read(value)?;
             let (seconds, nanos) = (nanos.div_euclid(SECOND) as i64, nanos.rem_euclid(SECOND) as i32);
             out.extend(prost_types::Timestamp { seconds, nanos }.encode_to_vec());
         }
