@@ -40,13 +40,16 @@ until grep -qsx ready "$folder/dev.log"; do
     kill -0 $node
     sleep 0.2
 done
-echo "bootstrap.servers=127.0.0.1:29411" >"$tests/tests/test.conf"
+printf '%s\n' bootstrap.servers=127.0.0.1:29411 test.timeout.multiplier=4 >"$tests/tests/test.conf"
 failed=()
 for test in $(grep -v '^#' tests/interop/librdkafka.txt); do
     # Of some tests only the parts of one name. Those with a + do nothing in the quick mode.
     IFS=: read -r number parts <<<"${test%+}"
-    [ "$test" = "${test%+}" ] && quick=(-Q) || quick=()
-    (cd "$tests/tests" && TESTS=$number SUBTESTS=$parts TEST_KAFKA_VERSION=3.9.0 LD_LIBRARY_PATH=../src:../src-cpp timeout 300 ./test-runner -p1 "${quick[@]}") \
+    [ "$test" = "${test%+}" ] && options=(-Q) || options=()
+    # Those of share consumers want Kafka 4.2, and have long parts that never leave their mock.
+    version=3.9.0
+    [[ $number < 0170 ]] || { version=4.2.0 && options+=(-L); }
+    (cd "$tests/tests" && TESTS=$number SUBTESTS=$parts TEST_KAFKA_VERSION=$version LD_LIBRARY_PATH=../src:../src-cpp timeout 600 ./test-runner -p1 "${options[@]}") \
         >"$folder/test-$test.log" 2>&1 &&
         # The runner also ends well if it has skipped the test.
         grep -aq "| *[^ ]* ${number}_.*PASSED" "$folder/test-$test.log" || failed+=("$test")

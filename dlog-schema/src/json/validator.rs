@@ -39,8 +39,9 @@ impl Validator {
         compiler.set_default_draft(Draft::V7);
         compiler.use_loader(Box::new(References(schema.references.clone())));
         let mut compiled = Schemas::new();
-        let root = compiler.add_resource(ROOT, json).and_then(|()| compiler.compile(ROOT, &mut compiled));
-        Ok(Validator { root: root.map_err(|error| invalid(format!("{error:#}")))?, compiled, is_string })
+        let explain = |error| invalid(format!("{error:#}"));
+        compiler.add_resource(ROOT, json).map_err(explain)?;
+        Ok(Validator { root: compiler.compile(ROOT, &mut compiled).map_err(explain)?, compiled, is_string })
     }
 
     pub fn is_string(&self) -> bool {

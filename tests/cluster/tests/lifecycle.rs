@@ -78,7 +78,6 @@ const OPERATIONS: &[(&str, usize, Action)] = &[
     ("commit-kafka", 3, groups::read_by_kafka),
     ("workers", 2, workers::finish_a_topic),
     ("queue", 2, queues::finish_a_topic),
-    ("schemas", 1, schemas::write_and_decode),
     ("table-write", 2, table::write),
     ("table-replica", 1, table::replace_a_replica),
     ("seek", 1, groups::seek),
@@ -197,7 +196,7 @@ fn live(seed: u64, rounds: usize) {
     // Whatever the order was, a comparison reads from the store.
     steps.push(("tier-drop", tiering::wait_for_a_drop));
     // The loss of the store comes last, because it takes most records along.
-    let last: &[(&str, Action)] = &[("tier-reset", tiering::lose_the_store)];
+    let last: &[(&str, Action)] = &[("schemas", schemas::write_and_decode), ("tier-reset", tiering::lose_the_store)];
     for few in steps.chunks(COMPARE_EVERY).chain([last]) {
         few.iter().for_each(|&(name, action)| act(&mut life, name, action));
         READERS.iter().for_each(|&(name, action)| act(&mut life, name, action));
