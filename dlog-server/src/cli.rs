@@ -48,7 +48,7 @@ enum Command {
     #[command(subcommand)]
     Topic(topic::TopicCommand),
     /// Write records to a topic, one record per input line
-    Produce(produce::ProduceArgs),
+    Produce(Box<produce::ProduceArgs>),
     /// Read records from a topic and print them
     Consume(consume::ConsumeArgs),
     /// Query topics with SQL, serve them to SQL clients, or export them to Parquet
@@ -150,7 +150,7 @@ pub fn run(cli: Cli) -> ExitCode {
         Command::Serve(args) => serve::run(*args),
         Command::Console(args) => console::run(args),
         Command::Topic(command) => topic::run(command),
-        Command::Produce(args) => produce::run(args),
+        Command::Produce(args) => produce::run(*args),
         Command::Consume(args) => consume::run(args),
         Command::Sql(args) => sql::run(&args),
         Command::Schema(command) => schema::run(command),
