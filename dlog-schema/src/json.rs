@@ -1,4 +1,4 @@
-//! JSON Schema. Its data is JSON already, and is checked against the schema only when it is written.
+//! JSON Schema. Its data is JSON already, and is checked only when it is written.
 
 #[cfg(feature = "validation")]
 mod validator;

@@ -1,5 +1,5 @@
-//! Protobuf in its standard JSON form, but with the field names of the `.proto` file, integers of 64
-//! bits as numbers, and sorted maps.
+//! Protobuf in its standard JSON form, but with the field names of the `.proto` file, integers of
+//! 64 bits as numbers, and sorted maps.
 
 mod compile;
 mod decode;

@@ -20,7 +20,7 @@ async fn all_queues(admin: &Admin) -> Vec<QueueDescription> {
     tokio::time::timeout(WAIT, describe).await.ok().and_then(Result::<_, Error>::ok).unwrap_or_default()
 }
 
-/// The unfinished jobs in the partitions that `is_meant` chooses, in words. `None` if there are none.
+/// The unfinished jobs in the partitions that `is_meant` chooses, in words, if there are any.
 pub fn unfinished(queue: &QueueDescription, is_meant: impl Fn(&str, u32) -> bool) -> Option<String> {
     let all = Vec::from_iter(queue.partitions.iter().filter(|one| is_meant(&one.topic, one.partition)));
     let sum = |count: fn(&JobCounts) -> u64| all.iter().map(|one| count(&one.jobs)).sum::<u64>();

@@ -1,5 +1,5 @@
-//! Avro by the schemas in the topic `_schemas`, for commands and HTTP. `tests/interop/test_schemas.py`
-//! has the other formats and registries, with Confluent's serializers.
+//! Avro by the schemas in the topic `_schemas`, for commands and HTTP. The other formats and
+//! registries are in `tests/interop/test_schemas.py`, with Confluent's serializers.
 
 use dlog_cluster_tests::http::Http;
 use dlog_cluster_tests::{Cluster, Turn};

@@ -74,6 +74,7 @@ short_runs! {
     message
     requests
     kafka
+    schema
     scram
     answer
     envelope

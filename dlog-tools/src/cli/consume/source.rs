@@ -88,8 +88,8 @@ impl Source {
         }
     }
 
-    /// Commits the records so far, and closes the consumer. If the last one is `unprinted`, the group
-    /// stays before it: right there, or else at the last mark.
+    /// Commits the records so far, and closes the consumer. If the last one is `unprinted`, the
+    /// group stays before it: right there, or else at the last mark.
     ///
     /// # Errors
     /// If the commit fails.
