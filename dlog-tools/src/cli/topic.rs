@@ -206,7 +206,11 @@ fn delete(args: DeleteArgs) -> anyhow::Result<Exit> {
     if args.confirm.yes || args.dry_run {
         return runtime::run_change("`dlog topic list`", async {
             let client = args.client.connect().await?;
-            each(&args.names, async |name| delete_now(&client, name.as_str(), args.dry_run).await).await
+            each(&args.names, async |name| {
+                let warnings = queue_losses::of_deletion(&client.admin(), name.as_str()).await;
+                delete_now(&client, name.as_str(), args.dry_run, warnings).await
+            })
+            .await
         });
     }
     let names: Vec<&str> = args.names.iter().map(TopicName::as_str).collect();
@@ -228,11 +232,11 @@ async fn ask_and_delete(client: &Client, name: &str) -> anyhow::Result<()> {
         plan.partitions
     ));
     confirm::typed(name, &format!("topic {name}")).await?;
-    delete_now(client, name, false).await
+    delete_now(client, name, false, Vec::new()).await
 }
 
-async fn delete_now(client: &Client, name: &str, dry_run: bool) -> anyhow::Result<()> {
-    let warnings = queue_losses::of_deletion(&client.admin(), name).await;
+/// Prints the `warnings` only if the cluster agrees.
+async fn delete_now(client: &Client, name: &str, dry_run: bool, warnings: Vec<String>) -> anyhow::Result<()> {
     let answer = client.admin().delete_topic(name, dry_run).await;
     let answer =
         similar::explain(&client.admin(), name, answer).await.with_context(|| format!("can't delete topic {name}"))?;
