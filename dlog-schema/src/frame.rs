@@ -1,5 +1,6 @@
 //! [`Frame`]: where the serializers of a schema registry put the id of a schema.
 
+use dlog_core::filter::json_text::framed;
 use std::fmt;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -51,8 +52,7 @@ impl<'a> Frame<'a> {
 }
 
 fn number(bytes: &[u8]) -> Option<(SchemaId, &[u8])> {
-    let (id, rest) = bytes.strip_prefix(&[0])?.split_first_chunk()?;
-    Some((SchemaId::Number(u32::from_be_bytes(*id)), rest))
+    framed(bytes).map(|(id, rest)| (SchemaId::Number(id), rest))
 }
 
 pub(crate) fn prefix(id: u32) -> Vec<u8> {

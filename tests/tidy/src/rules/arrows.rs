@@ -38,7 +38,7 @@ const PLACES: &[Place] = &[
     Place { name: SHARD, uses: &[CORE, STORAGE, CONSENSUS], runtime: false },
     Place { name: GROUPS, uses: &[CORE], runtime: false },
     Place { name: TIER, uses: &[CORE, STORAGE], runtime: false },
-    Place { name: SCHEMA, uses: &[], runtime: false },
+    Place { name: SCHEMA, uses: &[CORE], runtime: false },
     Place { name: PROTOCOL, uses: &[CORE], runtime: true },
     Place { name: STORE, uses: &[CORE, TIER, PROTOCOL], runtime: true },
     Place { name: CLIENT, uses: &[CORE, PROTOCOL], runtime: true },
