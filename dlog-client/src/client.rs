@@ -13,7 +13,7 @@ use crate::metadata::{NodeInfo, Topic, View};
 use crate::options::ClientOptions;
 use crate::producer::{Producer, ProducerOptions};
 pub(crate) use crate::retry::Retry;
-use crate::retry::Tries;
+use crate::retry::{Tries, more_telling};
 use crate::security::Security;
 use crate::table::Sequences;
 use crate::tokens::{self, Tokens};
@@ -366,7 +366,7 @@ impl Client {
                     Err(error) => {
                         strangers += usize::from(error.code() == ErrorCode::WrongCluster);
                         self.view().is_replaced |= strangers == addresses.len();
-                        last = Some(tries.judge(error)?);
+                        last = Some(more_telling(last, tries.judge(error)?));
                     }
                 }
                 if tries.is_too_late(deadline) {

@@ -14,7 +14,7 @@ use std::sync::Arc;
 /// been applied or may still be, so repeating it may apply it twice. Failed reads always have
 /// outcome rejected. The client has already retried every error that allows it, on other nodes too,
 /// until the deadline. The [`source`](std::error::Error::source) of a `timeout` is the error of the
-/// last attempt.
+/// last attempt. If that reached no node, it is the refusal of a node that was asked just before.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Error {
     detail: Arc<ErrorDetail>,

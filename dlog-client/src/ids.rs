@@ -4,7 +4,7 @@ use crate::backoff::random_seed;
 use crate::client::{ATTEMPT, Client};
 use crate::deadline::Deadline;
 use crate::error::Error;
-use crate::retry::{Retry, Tries};
+use crate::retry::{Retry, Tries, more_telling};
 use dlog_core::{ErrorCode, ErrorDetail, ErrorReason, Outcome, Stage, unique_id};
 use dlog_protocol::{services, v1};
 use std::collections::BTreeSet;
@@ -41,7 +41,7 @@ impl Client {
                         return Ok(ids);
                     }
                     Err(error) if is_refusal(&error) => refusal = Some(error),
-                    Err(error) => failure = Some(tries.judge(error)?),
+                    Err(error) => failure = Some(more_telling(failure, tries.judge(error)?)),
                 }
                 asked.insert(address);
                 if deadline.has_passed() {

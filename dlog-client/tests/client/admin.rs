@@ -2,6 +2,8 @@
 
 use crate::fake::{Fake, TOPIC};
 use dlog_client::{Client, ClientOptions, ErrorCode, NewTopic, OffsetsQuery, Outcome};
+use dlog_core::{ErrorDetail, Stage};
+use dlog_protocol::status::to_status;
 use std::time::Duration;
 use tonic::Status;
 
@@ -9,19 +11,36 @@ fn new_topic() -> NewTopic {
     NewTopic { name: "new".into(), ..NewTopic::default() }
 }
 
+fn dead_address() -> String {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
+    listener.local_addr().expect("bound").to_string()
+}
+
 #[tokio::test]
 async fn a_dead_server_in_the_list_does_no_harm() {
     let fake = Fake::start(1, 1).await;
-    let dead = {
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-        listener.local_addr().expect("bound").to_string()
-    };
-    let servers = [dead, fake.addresses().remove(0)];
+    let servers = [dead_address(), fake.addresses().remove(0)];
     let client = Client::connect(ClientOptions::new(servers)).await.expect("the second answers");
     assert!(client.admin().health().await.expect("it answers").healthy);
     assert_eq!(client.admin().node_stats("n1").await.expect("it is there").node_id, 1);
     let error = client.admin().node_stats("n9").await.expect_err("no such node");
     assert_eq!(error.code(), ErrorCode::UnknownNode);
+}
+
+#[tokio::test]
+async fn a_dead_server_does_not_hide_why_the_others_refuse() {
+    let fake = Fake::start(1, 1).await;
+    let refusal = to_status(&ErrorDetail::rejected(ErrorCode::DiskFull, Stage::Service, "the fake says so"));
+    fake.state().create_answers = vec![Err(refusal.clone()); 1000];
+    fake.state().id_refusals.insert(1, refusal);
+    let options = ClientOptions::new([dead_address(), fake.addresses().remove(0)]);
+    let client = Client::connect(options.with_timeout(Duration::from_secs(3))).await.expect("the second answers");
+    let admin = client.admin();
+    let (created, ids) = tokio::join!(admin.create_topic(new_topic()), client.next_ids(1));
+    for error in [created.expect_err("the disk is full"), ids.expect_err("the disk is full")] {
+        let cause = std::error::Error::source(&error).expect("a cause").to_string();
+        assert!(error.code() == ErrorCode::Timeout && cause.contains("disk_full"), "{error}: {cause}");
+    }
 }
 
 #[tokio::test]
