@@ -196,7 +196,7 @@ fn change(args: &ChangeArgs, mode: v1::QueueMode) -> anyhow::Result<Exit> {
                 .await
                 .is_ok_and(|it| queue_losses::compacts(&it.config.into_iter().collect()))
             {
-                queue_losses::warn_of_replaced_jobs(queue, topic);
+                out::note(queue_losses::of_replaced_jobs(queue, topic));
             }
         }
         if mode == v1::QueueMode::Create && args.dead_letter.as_deref().unwrap_or_default().is_empty() {

@@ -1,23 +1,38 @@
 //! Says which jobs of queues a command takes away, since no count of a queue shows them afterwards.
 
-use crate::format::out;
 use dlog_client::queue::{JobCounts, QueueDescription};
-use dlog_client::{Admin, Error};
+use dlog_client::{Admin, Error, ErrorCode};
 use dlog_core::text::escape;
-use futures_util::future::try_join_all;
+use futures_util::future::join_all;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The queues only decide on a warning, so a cluster that is slow to tell isn't awaited.
-const WAIT: Duration = Duration::from_secs(2);
+const WAIT: Duration = Duration::from_secs(5);
 
-async fn all_queues(admin: &Admin) -> Vec<QueueDescription> {
-    let describe = async {
-        let mut groups = admin.list_groups().await?;
-        groups.retain(|group| group.kind == dlog_core::queue::KIND);
-        try_join_all(groups.iter().map(|group| admin.describe_queue(&group.group))).await
+/// What `warning` says of each queue, and which queues couldn't be asked about `topic`.
+async fn warnings(admin: &Admin, topic: &str, warning: impl Fn(&QueueDescription) -> Option<String>) -> Vec<String> {
+    let unknown = |who: &str, why: String| format!("warning: it is unknown whether {who} uses {topic}: {why}");
+    let mut queues = match in_time(admin.list_groups()).await {
+        Ok(groups) => groups,
+        Err(why) => return vec![unknown("a queue", why)],
     };
-    tokio::time::timeout(WAIT, describe).await.ok().and_then(Result::<_, Error>::ok).unwrap_or_default()
+    queues.retain(|group| group.kind == dlog_core::queue::KIND);
+    let of_queue = async |name: &str| {
+        let described = async {
+            match admin.describe_queue(name).await {
+                Err(error) if error.code() == ErrorCode::UnknownGroup => Ok(None),
+                described => described.map(|queue| warning(&queue)),
+            }
+        };
+        in_time(described).await.unwrap_or_else(|why| Some(unknown(&format!("queue {}", escape(name)), why)))
+    };
+    join_all(queues.iter().map(|queue| of_queue(&queue.group))).await.into_iter().flatten().collect()
+}
+
+async fn in_time<T>(call: impl Future<Output = Result<T, Error>>) -> Result<T, String> {
+    let answer = tokio::time::timeout(WAIT, call).await.map_err(|_| format!("no answer within {WAIT:?}"))?;
+    answer.map_err(|error| error.to_string())
 }
 
 /// The unfinished jobs in the partitions that `is_meant` chooses, in words, if there are any.
@@ -42,29 +57,45 @@ pub async fn of_deletion(admin: &Admin, topic: &str) -> Vec<String> {
         let jobs = unfinished(queue, |of, _| of == topic)?;
         Some(format!("warning: with {topic}, queue {name} loses {jobs}"))
     };
-    all_queues(admin).await.iter().filter_map(warning).collect()
+    warnings(admin, topic, warning).await
 }
 
 pub fn compacts(config: &BTreeMap<String, String>) -> bool {
     config.get("cleanup.policy").is_some_and(|policy| policy.contains("compact"))
 }
 
-pub fn warn_of_replaced_jobs(queue: &str, topic: &str) {
-    out::note(format!(
+pub fn of_replaced_jobs(queue: &str, topic: &str) -> String {
+    format!(
         "warning: compaction of {topic} removes a job of queue {} once its key has a newer record, and the queue \
          doesn't count that as lost",
         escape(queue)
-    ));
+    )
 }
 
-/// Warns of what it means for queues that this topic is compacted from now on.
-pub async fn warn_of_compaction(admin: &Admin, topic: &str) {
-    for queue in all_queues(admin).await {
+/// The warnings for a topic that is compacted from now on.
+pub async fn of_compaction(admin: &Admin, topic: &str) -> Vec<String> {
+    let warning = |queue: &QueueDescription| {
         if queue.topics.iter().any(|own| own == topic) {
-            warn_of_replaced_jobs(&queue.queue, topic);
-        } else if queue.dead_letter.as_deref() == Some(topic) {
-            let name = escape(&queue.queue);
-            out::note(format!("warning: a compacted {topic} takes no dead letters, so queue {name} can't finish them"));
+            return Some(of_replaced_jobs(&queue.queue, topic));
+        }
+        let name = escape(&queue.queue);
+        (queue.dead_letter.as_deref() == Some(topic))
+            .then(|| format!("warning: a compacted {topic} takes no dead letters, so queue {name} can't finish them"))
+    };
+    warnings(admin, topic, warning).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use dlog_client::{Client, ClientOptions};
+
+    #[tokio::test]
+    async fn queues_that_can_not_be_listed_do_not_pass_for_none() {
+        let options = ClientOptions::new(["127.0.0.1:1"]).with_timeout(Duration::from_millis(50));
+        let admin = Client::lazy(options, None).expect("it has a server").admin();
+        for warnings in [of_deletion(&admin, "t").await, of_compaction(&admin, "t").await] {
+            assert!(warnings.concat().contains("it is unknown whether a queue uses t"), "{warnings:?}");
         }
     }
 }
