@@ -124,6 +124,15 @@ impl Error {
         self.with_outcome(Outcome::Rejected)
     }
 
+    /// Explains the answer of a node that doesn't know the call. `lack` describes its version.
+    pub(crate) fn of_version(self, lack: &str) -> Error {
+        if (self.code(), self.stage()) != (ErrorCode::Unsupported, Stage::Connection) {
+            return self;
+        }
+        let next = "restart every node with the new one, then run `dlog cluster finish-upgrade`";
+        Error::rejected(ErrorCode::Unsupported, format!("a node runs a version {lack}: {next}"))
+    }
+
     /// The same error with another outcome.
     pub(crate) fn with_outcome(mut self, outcome: Outcome) -> Error {
         if self.detail.outcome != outcome {

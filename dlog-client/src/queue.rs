@@ -172,7 +172,7 @@ impl Queue {
     async fn send(&self, settlements: Vec<v1::Settlement>) -> Result<v1::SettleResponse, Error> {
         check_settling(settlements.len(), None, "").map_err(invalid)?;
         let request = v1::SettleRequest { queue: self.name.to_string(), settlements };
-        ask!(self, "settling the jobs", Retry::Always, queues_client.settle(request))
+        ask!(self, "settling the jobs", Retry::Always, queues_client.settle(request)).map_err(of_old_node)
     }
 }
 
@@ -193,6 +193,10 @@ fn settlement(queue: &str, receipt: String, verdict: Verdict) -> Result<v1::Sett
         delay_ms: delay.map(|delay| delay.as_millis() as u64),
         reason,
     })
+}
+
+pub(crate) fn of_old_node(error: Error) -> Error {
+    error.of_version("without queues")
 }
 
 fn settled(is_lost: bool) -> Settled {

@@ -8,8 +8,7 @@ use crate::client::Retry;
 use crate::connection::Connection;
 use crate::error::Error;
 use bytes::Bytes;
-use dlog_core::error::Stage;
-use dlog_core::{ErrorCode, TopicId};
+use dlog_core::TopicId;
 use dlog_protocol::{TopicRef, services, v1};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -93,14 +92,7 @@ impl Admin {
         let retry = tiering::retry_for(&config);
         let request = v1::ChangeReplicasRequest { topic, replicas, config, dry_run, request_id: Some(request_id()) };
         let answer = ask!(self, "changing the number of replicas", retry, admin_client.change_replicas(request));
-        answer.map_err(|error| match (error.code(), error.detail().stage) {
-            (ErrorCode::Unsupported, Stage::Connection) => {
-                let text = "a node runs a version that can't change the number of replicas: restart every node with \
-                    the new one, then run `dlog cluster finish-upgrade`";
-                Error::rejected(ErrorCode::Unsupported, text)
-            }
-            _ => error,
-        })
+        answer.map_err(|error| error.of_version("that can't change the number of replicas"))
     }
 
     /// Chooses the preferred leader of a partition. The current leader hands its leadership over.

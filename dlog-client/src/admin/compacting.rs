@@ -7,7 +7,7 @@ use crate::connection::Connection;
 use crate::deadline::Deadline;
 use crate::error::Error;
 use crate::metadata::Topic;
-use dlog_core::{ErrorCode, PartitionIndex, Stage};
+use dlog_core::PartitionIndex;
 use dlog_protocol::{TopicRef, services, v1};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -59,13 +59,6 @@ impl Client {
             async move { services::admin_client(connection.channel).compact_partition(request).await }
         };
         let answer = self.ask_leader(topic, partition, "compacting", deadline, call).await;
-        answer.map_err(|error| match (error.code(), error.detail().stage) {
-            (ErrorCode::Unsupported, Stage::Connection) => {
-                let text = "a node runs a version without compaction: restart every node with the new one, then run \
-                    `dlog cluster finish-upgrade`";
-                Error::rejected(ErrorCode::Unsupported, text)
-            }
-            _ => error,
-        })
+        answer.map_err(|error| error.of_version("without compaction"))
     }
 }

@@ -5,6 +5,7 @@ use super::queue_description::{QueueDescription, QueueSettings};
 use crate::client::Retry;
 use crate::connection::Connection;
 use crate::error::Error;
+use crate::queue::of_old_node;
 use dlog_protocol::{services, v1};
 use std::time::Duration;
 
@@ -60,7 +61,7 @@ impl Admin {
     pub async fn configure_queue(&self, request: v1::ConfigureQueueRequest) -> Result<v1::QueueDefinition, Error> {
         // A second attempt to create it would find it there.
         let retry = if request.mode() == v1::QueueMode::Create { Retry::IfRejected } else { Retry::Patiently };
-        ask!(self, "changing the queue", retry, queues_client.configure(request))
+        ask!(self, "changing the queue", retry, queues_client.configure(request)).map_err(of_old_node)
     }
 
     /// A queue's topics, settings and numbers of jobs.
@@ -79,6 +80,7 @@ impl Admin {
 
     async fn ask_for_queue(&self, queue: &str, definition_only: bool) -> Result<v1::DescribeQueueResponse, Error> {
         let request = v1::DescribeQueueRequest { queue: queue.to_owned(), definition_only };
-        ask!(self, "describing the queue", Retry::Always, queues_client.describe(request)).map_err(Error::of_read)
+        let answer = ask!(self, "describing the queue", Retry::Always, queues_client.describe(request));
+        answer.map_err(|error| of_old_node(error).of_read())
     }
 }
