@@ -10,11 +10,11 @@ use std::time::Duration;
 #[test]
 fn the_exit_code_is_the_verdict_and_locks_are_renewed() {
     let turn = Turn::take("queue-work");
-    let cluster = with_queue(&turn, 20, "--lock 2s --deliveries 3 --retry-delay 10ms --dead-letter failed");
+    let cluster = with_queue(&turn, 20, "--lock 4s --deliveries 3 --retry-delay 10ms --dead-letter failed");
     dlog(&cluster, "queue work q -- ./no-such-program").expect_code(1).expect_says(&["can't start", "given back"]);
     await_counts(&cluster, &[("ready", 20)]);
     let script = r#"read n; echo "$n $DLOG_JOB_TOPIC/$DLOG_JOB_PARTITION/$DLOG_JOB_OFFSET $DLOG_JOB_DELIVERY"
-        case $n:$DLOG_JOB_DELIVERY in 0:*) sleep 5;; 3:*) exit 65;; 5:*) kill -9 $$;; 7:1) exit 1;; esac"#;
+        case $n:$DLOG_JOB_DELIVERY in 0:*) sleep 9;; 3:*) exit 65;; 5:*) kill -9 $$;; 7:1) exit 1;; esac"#;
     let ran = cluster.dlog(["queue", "work", "q", "--jobs", "4", "--", "sh", "-c", script]).ok();
     let mut lines = Vec::from_iter(ran.text().lines().map(str::to_owned));
     let runs = (0..20).map(|number| (number, 1)).chain([(5, 2), (5, 3), (7, 2)]);
