@@ -65,7 +65,7 @@ pub(crate) mod leader;
 mod partitions;
 mod placing;
 pub(crate) mod queue_description;
-mod queues;
+pub(crate) mod queues;
 mod tiering;
 mod transactions;
 mod trimming;

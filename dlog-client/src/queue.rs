@@ -30,6 +30,7 @@ mod worker;
 pub use crate::admin::queue_description::{JobCounts, QueueDescription, QueuePartition, QueueSettings};
 pub use worker::{Job, Worker, WorkerOptions};
 
+use crate::admin::queues::of_old_node;
 use crate::client::Retry;
 use crate::connection::Connection;
 use crate::deadline::Deadline;
@@ -193,10 +194,6 @@ fn settlement(queue: &str, receipt: String, verdict: Verdict) -> Result<v1::Sett
         delay_ms: delay.map(|delay| delay.as_millis() as u64),
         reason,
     })
-}
-
-pub(crate) fn of_old_node(error: Error) -> Error {
-    error.of_version("without queues")
 }
 
 fn settled(is_lost: bool) -> Settled {

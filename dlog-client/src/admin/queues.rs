@@ -5,7 +5,6 @@ use super::queue_description::{QueueDescription, QueueSettings};
 use crate::client::Retry;
 use crate::connection::Connection;
 use crate::error::Error;
-use crate::queue::of_old_node;
 use dlog_protocol::{services, v1};
 use std::time::Duration;
 
@@ -83,4 +82,8 @@ impl Admin {
         let answer = ask!(self, "describing the queue", Retry::Always, queues_client.describe(request));
         answer.map_err(|error| of_old_node(error).of_read())
     }
+}
+
+pub(crate) fn of_old_node(error: Error) -> Error {
+    error.of_version("without queues")
 }
