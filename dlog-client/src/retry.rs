@@ -135,8 +135,8 @@ impl Tries {
     }
 }
 
-/// The error that stands for a round over nodes of which any could serve. Dead nodes are asked last,
-/// and their silence must not hide why the others refuse.
+/// The error that stands for a round over nodes of which any could serve. Dead nodes are asked
+/// last, and their silence must not hide why the others refuse.
 pub(crate) fn more_telling(earlier: Option<Error>, latest: Error) -> Error {
     let is_silence = |error: &Error| error.stage() == Stage::Connection;
     earlier.filter(|earlier| is_silence(&latest) && !is_silence(earlier) && earlier.is_retryable()).unwrap_or(latest)
