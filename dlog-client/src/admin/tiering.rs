@@ -61,7 +61,5 @@ fn explain(error: Error) -> Error {
     if error.code() != ErrorCode::Unsupported {
         return error;
     }
-    let text = "a node runs a version without tiering: restart every node with the new one, then run \
-        `dlog cluster finish-upgrade`";
-    Error::rejected(ErrorCode::Unsupported, text)
+    Error::needs_upgrade("without tiering")
 }
