@@ -10,24 +10,65 @@ use std::time::Duration;
 /// The queues only decide on a warning, so a cluster that is slow to tell isn't awaited.
 const WAIT: Duration = Duration::from_secs(5);
 
-/// What `warning` says of each queue, and which queues couldn't be asked about `topic`.
-async fn warnings(admin: &Admin, topic: &str, warning: impl Fn(&QueueDescription) -> Option<String>) -> Vec<String> {
-    let unknown = |who: &str, why: String| format!("warning: it is unknown whether {who} uses {topic}: {why}");
-    let mut queues = match in_time(admin.list_groups()).await {
-        Ok(groups) => groups,
-        Err(why) => return vec![unknown("a queue", why)],
-    };
-    queues.retain(|group| group.kind == dlog_core::queue::KIND);
-    let of_queue = async |name: &str| {
-        let described = async {
-            match admin.describe_queue(name).await {
-                Err(error) if error.code() == ErrorCode::UnknownGroup => Ok(None),
-                described => described.map(|queue| warning(&queue)),
-            }
+/// All queues of a cluster, as far as it has told them.
+pub struct Queues(Vec<Result<QueueDescription, Unknown>>);
+
+struct Unknown {
+    who: String,
+    why: String,
+}
+
+impl Queues {
+    pub async fn find(admin: &Admin) -> Queues {
+        let mut groups = match in_time(admin.list_groups()).await {
+            Ok(groups) => groups,
+            Err(why) => return Queues(vec![Err(Unknown { who: "a queue".into(), why })]),
         };
-        in_time(described).await.unwrap_or_else(|why| Some(unknown(&format!("queue {}", escape(name)), why)))
-    };
-    join_all(queues.iter().map(|queue| of_queue(&queue.group))).await.into_iter().flatten().collect()
+        groups.retain(|group| group.kind == dlog_core::queue::KIND);
+        let describe = async |name: &str| {
+            let described = async {
+                match admin.describe_queue(name).await {
+                    Err(error) if error.code() == ErrorCode::UnknownGroup => Ok(None),
+                    described => described.map(Some),
+                }
+            };
+            in_time(described).await.map_err(|why| Unknown { who: format!("queue {}", escape(name)), why }).transpose()
+        };
+        Queues(join_all(groups.iter().map(|group| describe(&group.group))).await.into_iter().flatten().collect())
+    }
+
+    /// The warnings for a topic that is about to be deleted.
+    pub fn of_deletion(&self, topic: &str) -> Vec<String> {
+        self.warnings(topic, |queue| {
+            let name = escape(&queue.queue);
+            if queue.dead_letter.as_deref() == Some(topic) {
+                return Some(format!("warning: without {topic}, queue {name} can't finish its dead jobs"));
+            }
+            let jobs = unfinished(queue, |of, _| of == topic)?;
+            Some(format!("warning: with {topic}, queue {name} loses {jobs}"))
+        })
+    }
+
+    /// The warnings for a topic that is compacted from now on.
+    pub fn of_compaction(&self, topic: &str) -> Vec<String> {
+        self.warnings(topic, |queue| {
+            if queue.topics.iter().any(|own| own == topic) {
+                return Some(of_replaced_jobs(&queue.queue, topic));
+            }
+            let name = escape(&queue.queue);
+            (queue.dead_letter.as_deref() == Some(topic)).then(|| {
+                format!("warning: a compacted {topic} takes no dead letters, so queue {name} can't finish them")
+            })
+        })
+    }
+
+    fn warnings(&self, topic: &str, warning: impl Fn(&QueueDescription) -> Option<String>) -> Vec<String> {
+        let of_queue = |queue: &Result<_, _>| match queue {
+            Ok(queue) => warning(queue),
+            Err(Unknown { who, why }) => Some(format!("warning: it is unknown whether {who} uses {topic}: {why}")),
+        };
+        self.0.iter().filter_map(of_queue).collect()
+    }
 }
 
 async fn in_time<T>(call: impl Future<Output = Result<T, Error>>) -> Result<T, String> {
@@ -47,19 +88,6 @@ pub fn unfinished(queue: &QueueDescription, is_meant: impl Fn(&str, u32) -> bool
     (count > 0 || !is_known).then(|| format!("{bound}{count} unfinished jobs{dying}"))
 }
 
-/// The warnings for a topic that is about to be deleted.
-pub async fn of_deletion(admin: &Admin, topic: &str) -> Vec<String> {
-    let warning = |queue: &QueueDescription| {
-        let name = escape(&queue.queue);
-        if queue.dead_letter.as_deref() == Some(topic) {
-            return Some(format!("warning: without {topic}, queue {name} can't finish its dead jobs"));
-        }
-        let jobs = unfinished(queue, |of, _| of == topic)?;
-        Some(format!("warning: with {topic}, queue {name} loses {jobs}"))
-    };
-    warnings(admin, topic, warning).await
-}
-
 pub fn compacts(config: &BTreeMap<String, String>) -> bool {
     config.get("cleanup.policy").is_some_and(|policy| policy.contains("compact"))
 }
@@ -72,19 +100,6 @@ pub fn of_replaced_jobs(queue: &str, topic: &str) -> String {
     )
 }
 
-/// The warnings for a topic that is compacted from now on.
-pub async fn of_compaction(admin: &Admin, topic: &str) -> Vec<String> {
-    let warning = |queue: &QueueDescription| {
-        if queue.topics.iter().any(|own| own == topic) {
-            return Some(of_replaced_jobs(&queue.queue, topic));
-        }
-        let name = escape(&queue.queue);
-        (queue.dead_letter.as_deref() == Some(topic))
-            .then(|| format!("warning: a compacted {topic} takes no dead letters, so queue {name} can't finish them"))
-    };
-    warnings(admin, topic, warning).await
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -94,7 +109,8 @@ mod tests {
     async fn queues_that_can_not_be_listed_do_not_pass_for_none() {
         let options = ClientOptions::new(["127.0.0.1:1"]).with_timeout(Duration::from_millis(50));
         let admin = Client::lazy(options, None).expect("it has a server").admin();
-        for warnings in [of_deletion(&admin, "t").await, of_compaction(&admin, "t").await] {
+        let queues = Queues::find(&admin).await;
+        for warnings in [queues.of_deletion("t"), queues.of_compaction("t")] {
             assert!(warnings.concat().contains("it is unknown whether a queue uses t"), "{warnings:?}");
         }
     }
