@@ -171,12 +171,12 @@ fn a_partition_without_a_leader_stops_no_other_and_is_never_shown_as_empty() {
     assert!(failed.expect_says(&["taking jobs"]).stdout.is_empty());
     assert_eq!(dlog(&cluster, "queue describe q -o json").expect_code(1).json()["ready"], Value::Null);
     ok(&cluster, "topic delete t --dry-run").expect_says(&["warning: ", " queue "]);
-    // On a busy machine, the timeout may cut an attempt short, or end before an election does.
+    // On a busy machine, the timeout may cut an attempt short.
     let refused = wait::until_ok("the creation is refused", wait::LONG, || {
         let ran = dlog(&cluster, "queue create other --topic t --timeout 3s").expect_codes(&[1, 3]);
-        if ran.code == Some(1) && ran.stderr.contains("t/0") { Ok(ran) } else { Err(ran.stderr) }
+        if ran.code == Some(1) { Ok(ran) } else { Err(ran.stderr) }
     });
-    refused.expect_says(&["nothing was changed"]);
+    refused.expect_says(&["t/0", "nothing was changed"]);
     cluster.restart(dead);
     assert_eq!(numbers(&take(&cluster, "--timeout 60s")), [0]);
     cluster.finish();
