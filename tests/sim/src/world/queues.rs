@@ -21,6 +21,9 @@ use dlog_core::{ErrorCode, LogId, MonotonicTime, Offset, ProducerId, RequestId, 
 /// seconds, also in a log that has a backlog of more seconds than that: with as much work as ever
 /// nothing new would be acked in time (seed 801340).
 const HEALING_SLOWER: u64 = 4;
+/// The load falls by that factor again if a phase lasts this long. Many logs with large records can
+/// exceed the slowest disks even at a quarter of their rate.
+const OVERLOADED_AFTER: u64 = 10_000 * MILLISECOND;
 
 impl World {
     /// A producer for a log, that runs the client library's queue.
@@ -43,7 +46,13 @@ impl World {
         }
         // Who has the time to heal isn't kept busy with more than the disks can take: what waits
         // behind it would expire.
-        let slower = if self.phase == Phase::Safety { 1 } else { HEALING_SLOWER };
+        let slower = if self.phase == Phase::Safety {
+            1
+        } else if self.schedule.now() - self.phase_since < OVERLOADED_AFTER {
+            HEALING_SLOWER
+        } else {
+            HEALING_SLOWER * HEALING_SLOWER
+        };
         let think = slower * self.client_random.u64(0..=2 * self.options.think_us) * MICROSECOND;
         self.schedule.after(think, Event::QueueGive { queue });
         let now = self.schedule.now();

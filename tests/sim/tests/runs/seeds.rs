@@ -212,3 +212,13 @@ fn power_loss_of_all_loses_nothing_acked() {
     assert!(losses >= 2 * reports.len() as u64, "only {losses} power losses of all");
     assert!(acked >= 50 * reports.len() as u64, "only {acked} acks");
 }
+
+/// 22 busy logs share 2.6 MB/s, and each one's backlog is longer than some producers' timeouts.
+#[test]
+fn a_cluster_heals_on_a_disk_that_its_load_exceeds() {
+    let seeds = Seeds { first: 91_821_927, count: 1, shape: None, broken: Broken::No, threads: 1 };
+    seeds.run(|report| {
+        assert!(report.failure.is_none(), "{report}");
+        true
+    });
+}
