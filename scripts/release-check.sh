@@ -19,9 +19,10 @@ compiling() {
 
 for purpose in python clients faults package debootstrap; do scripts/setup.sh --$purpose; done
 step "compile the tests" scripts/rust-tests.sh build
+step releases scripts/released.sh --all
 enough_space
 # Before the others, which would take the cores that these tests measure.
-step "cluster tests under load" scripts/rust-tests.sh release || true
+step "cluster tests under load and with old releases" scripts/rust-tests.sh release || true
 side_by_side installing compiling
 all_passed
 only_allowed_skips

@@ -3,7 +3,7 @@
 # path. The tests of upgrades run it beside the one of this clone.
 #
 #   scripts/released.sh [VERSION]     default: the last release
-#   scripts/released.sh --all         compiles each release that a test runs (0.3.0 only with DLOG_TEST_FULL), and prints nothing
+#   scripts/released.sh --all         compiles each release that `make release-check` runs, and prints nothing
 #
 # With RELEASED_PROFILE=perf it is optimised, for `dlog-bench cluster --against`.
 #
@@ -13,15 +13,16 @@ cd "$(dirname "$0")/.."
 
 say() { printf 'released: %s\n' "$*" >&2; }
 
-version=${1:-0.4.0}
+version=${1:-0.5.0}
 case $version in
 --all)
-    for version in 0.2.0 ${DLOG_TEST_FULL:+0.3.0} 0.4.0; do scripts/released.sh $version >/dev/null; done
+    for version in 0.2.0 0.3.0 0.4.0 0.5.0; do scripts/released.sh $version >/dev/null; done
     exit
     ;;
 0.2.0) commit=ce388af ;;
 0.3.0) commit=1d6f007a ;;
 0.4.0) commit=7605ddb7 ;;
+0.5.0) commit=fcbbffba ;;
 *)
     say "there is no release $version"
     exit 2

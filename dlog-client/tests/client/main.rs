@@ -12,4 +12,5 @@ mod released;
 mod released_0_2;
 mod released_0_3;
 mod released_0_4;
+mod released_0_5;
 mod retries;

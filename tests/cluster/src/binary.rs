@@ -28,21 +28,15 @@ pub fn released() -> Result<PathBuf, String> {
     of_release(&[])
 }
 
-/// The binary of version 0.2, which has no compaction, transactions, tiering, filters or ids. Its
-/// programs and its data must still work.
+/// The binary of a release before the last, such as `0.2.0`. CI doesn't compile these, so a test that
+/// needs one belongs to the part `release` in `tests/parts.txt`.
 ///
 /// # Errors
 /// As for [`released`].
-pub fn version_0_2() -> Result<PathBuf, String> {
-    of_release(&["0.2.0"])
-}
-
-/// The binary of version 0.3. Only the long form of the tests takes the time to compile it.
-///
-/// # Errors
-/// As for [`released`].
-pub fn version_0_3() -> Result<PathBuf, String> {
-    of_release(&["0.3.0"])
+pub fn older(version: &str) -> Result<PathBuf, String> {
+    let part = std::env::var("DLOG_TEST_PART").ok();
+    assert!(part.is_none_or(|part| part == "release"), "only the part `release` may compile version {version}");
+    of_release(&[version])
 }
 
 fn of_release(arguments: &[&str]) -> Result<PathBuf, String> {

@@ -2,6 +2,7 @@
 //! node was stopped or killed: nothing in them is lost, and they go on.
 
 mod version_0_4;
+mod version_0_5;
 
 use crate::tier;
 use dlog_cluster_tests::{Cluster, Input, NodeOptions, Turn, Verb, wait};
@@ -135,7 +136,9 @@ fn assert_holds(cluster: &Cluster, expected: &Value) {
         assert_eq!(&fields(&offsets, &["log_start", "high_watermark"]), wanted, "{topic}");
     }
     each("records").iter().for_each(|(topic, wanted)| assert_eq!(&digest(cluster, topic), wanted, "{topic}"));
-    each("groups").iter().for_each(|(group, wanted)| assert_eq!(&committed(cluster, group), wanted, "{group}"));
+    if expected.get("groups").is_some() {
+        each("groups").iter().for_each(|(group, wanted)| assert_eq!(&committed(cluster, group), wanted, "{group}"));
+    }
 }
 
 /// Starts a healthy cluster from the directories of version 0.2. Also returns their `expect.json`.

@@ -242,7 +242,7 @@ mod slow {
 
     #[test]
     fn what_version_0_2_acknowledged_is_read_found_and_restored() {
-        let old = match binary::version_0_2() {
+        let old = match binary::older("0.2.0") {
             Ok(old) => old,
             Err(why) => return skip("stored batches", &why),
         };

@@ -6,7 +6,7 @@ use dlog_cluster_tests::{Cluster, NodeOptions, Turn, binary, skip};
 
 #[test]
 fn version_0_2_gives_none_and_keeps_the_ceiling() {
-    let old = match binary::version_0_2() {
+    let old = match binary::older("0.2.0") {
         Ok(old) => old,
         Err(why) => return skip("upgrade", &why),
     };

@@ -64,10 +64,10 @@ fn neither_a_promotion_nor_a_restore_mixes_up_producers() {
 }
 
 #[test]
-fn producers_and_transactions_of_the_last_release_run_on_after_the_upgrade() {
-    let old = match binary::released() {
+fn producers_and_transactions_of_version_0_4_run_on_after_the_upgrade() {
+    let old = match binary::older("0.4.0") {
         Ok(old) => old,
-        Err(why) => return skip("producers of the last release", &why),
+        Err(why) => return skip("producers of version 0.4", &why),
     };
     let turn = Turn::take("mirror-upgrade");
     let options = |name| NodeOptions { binary: old.clone(), ..NodeOptions::new(&turn.dir().join(name), "n1") };

@@ -18,7 +18,7 @@ fn assert_filtered(cluster: &Cluster, input: &Input) {
 
 #[test]
 fn the_client_filters_what_a_node_of_version_0_2_sends() {
-    let binary = match binary::version_0_2() {
+    let binary = match binary::older("0.2.0") {
         Ok(old) => old,
         Err(why) => return skip("filters with version 0.2", &why),
     };

@@ -3,21 +3,29 @@
 
 use crate::gaps::{numbers, prepare, run, write};
 use crate::transactions::readers::{self, OPEN, STABLE, records};
-use dlog_cluster_tests::{Cluster, Turn, Verb, binary, full, skip};
-use std::path::Path;
+use dlog_cluster_tests::{Cluster, Turn, Verb, binary, skip};
+use std::path::{Path, PathBuf};
 
-fn with_each_release(test: fn(&Path)) {
-    for binary in [binary::version_0_2(), binary::released()].into_iter().chain(full().then(binary::version_0_3)) {
-        match binary {
-            Ok(old) => test(&old),
-            Err(why) => skip("released readers", &why),
+fn read_and_back_up(binary: Result<PathBuf, String>) {
+    match binary {
+        Ok(old) => {
+            compacted_topic(&old);
+            committed_records(&old);
         }
+        Err(why) => skip("released readers", &why),
     }
 }
 
 #[test]
-fn releases_read_and_back_up_a_compacted_topic() {
-    with_each_release(compacted_topic);
+fn the_last_release_reads_and_backs_up_gaps_and_transactions() {
+    read_and_back_up(binary::released());
+}
+
+#[test]
+fn older_releases_read_and_back_up_gaps_and_transactions() {
+    for version in ["0.2.0", "0.3.0", "0.4.0"] {
+        read_and_back_up(binary::older(version));
+    }
 }
 
 fn compacted_topic(old: &Path) {
@@ -58,11 +66,6 @@ fn compacted_topic(old: &Path) {
     assert_eq!(numbers(&run(&target, "consume t")), [&existing[..], &[2, 4]].concat());
     source.finish();
     target.finish();
-}
-
-#[test]
-fn releases_read_and_back_up_committed_records_only() {
-    with_each_release(committed_records);
 }
 
 fn committed_records(old: &Path) {

@@ -96,6 +96,9 @@ fn administer(cluster: &Cluster, name: &str) {
     cluster.dlog(["kv", "create", &table]).ok();
     cluster.dlog(["kv", "put", &table, "key", name, "--if-absent", "--timeout", "60s"]).ok();
     cluster.dlog(["consume", name, "-g", name, "--share", "-n", "1500", "--timeout", "60s"]).ok();
+    let queue = format!("{name}-jobs");
+    cluster.dlog(["queue", "create", &queue, "--topic", name, "--lock", "1h", "--timeout", "60s"]).ok();
+    assert_eq!(cluster.dlog(["queue", "take", &queue, "--max-wait", "60s"]).ok().json_lines().len(), 1);
     // A node that has just restarted can fall behind again under load, and a drain is then refused.
     let drained = wait::until_ok("n2 can be spared", wait::LONG, || {
         let ran = cluster.dlog(["node", "drain", "n2", "--wait"]).run();
@@ -148,15 +151,12 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
     replace_each(&mut cluster, &new, &mut producing, |cluster, node| {
         if node == 0 {
             assert_eq!(warnings(cluster), ["versions_differ", "upgrade_unfinished"]);
-            cluster.dlog(["cluster", "finish-upgrade"]).run().expect_code(UNSAFE).expect_says(&["n2 runs dlog 0.4.0"]);
+            cluster.dlog(["cluster", "finish-upgrade"]).run().expect_code(UNSAFE).expect_says(&["n2 runs dlog 0.5.0"]);
             administer(cluster, "mixed");
         }
     });
     assert_eq!(warnings(&cluster), ["upgrade_unfinished"]);
     administer(&cluster, "upgraded");
-    for line in ["queue create jobs --topic upgraded", "queue take jobs"] {
-        cluster.dlog(line.split(' ')).run().expect_code(1).expect_says(&["finish-upgrade"]);
-    }
     tier_more(&cluster, &input, 1, &old);
     let plan = cluster.dlog(["cluster", "finish-upgrade", "--dry-run", "-o", "json"]).ok().json();
     let version = env!("CARGO_PKG_VERSION");
@@ -179,6 +179,7 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
         assert_eq!(by_old(format!("kv get {topic}-table key --timeout 60s")).text(), topic);
         let rest = by_old(format!("consume {topic} -g {topic} --share --timeout 60s"));
         assert_eq!(rest.text().lines().count(), 501, "the group goes on where the new version left it");
+        assert_eq!(by_old(format!("queue describe {topic}-jobs -o json --timeout 60s")).json()["locked"], 1);
     }
     replace_all(&mut cluster, &new, &mut producing, false);
 

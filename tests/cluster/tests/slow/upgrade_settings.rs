@@ -49,7 +49,7 @@ fn defaults_in(folder: &Path) -> Value {
 #[test]
 fn new_settings_wait_for_the_upgrade_and_then_survive_either_backup() {
     let new = binary::dlog();
-    let old = match binary::version_0_2() {
+    let old = match binary::older("0.2.0") {
         Ok(old) => old,
         Err(why) => return skip("settings in an upgrade", &why),
     };
