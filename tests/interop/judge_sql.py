@@ -3,13 +3,10 @@
 import asyncio
 import datetime
 import glob
-import json
-import math
 import os
 import shutil
 import subprocess
 import tempfile
-from collections import Counter
 from decimal import Decimal
 from pathlib import Path
 
@@ -19,18 +16,9 @@ import polars
 import psycopg
 import psycopg2
 import sqlalchemy
+from judging import HERE, ROWS, TABLES, UPDATE, ZONES, Judged, answer, record, recorded, statements, url_of
 from nodes import free_ports, until
-from querying import Case
 
-HERE = Path(__file__).parent / "judge"
-UTC = datetime.timezone.utc
-TABLES = {
-    "t": "id bigint, user_id bigint, item text, qty bigint, price float8, paid boolean, ts timestamptz, loc timestamp, "
-    "big numeric(20,0), amount numeric(38,2), day text, tags json, meta json",
-    "u": "id bigint, name text",
-    "a": "n bigint",
-    "b": "n bigint",
-}
 PARAMETERS = [
     ("qty = $1", 3),
     ("id > $1", 2**40 * -1),
@@ -54,72 +42,14 @@ PARAMETERS = [
 ]
 
 
-def order(n):
-    """One row of t as JSON. Its times span a change to summer time."""
-    time = datetime.datetime(2025, 3, 27, tzinfo=UTC) + datetime.timedelta(minutes=67 * n, seconds=n * 1.25)
-    row = {
-        "id": n,
-        "user_id": n * 7 % 10,
-        "item": ["tea", "rice", "Rice", "green tea", "grün", "", None][n * 3 % 7],
-        "qty": None if n % 11 == 5 else n * 5 % 8,
-        "price": [19.99, 2.5, 0.1, 1.005, 104.0, 7.25][n % 6],
-        "paid": [True, False, True, None, True][n % 5],
-        "ts": time.isoformat(),
-        "loc": (time - datetime.timedelta(hours=n % 30)).strftime("%Y-%m-%d %H:%M:%S"),
-        "big": 2**64 - 1 - n,
-        "amount": "AMOUNT",
-        "day": str(time.date()),
-        "tags": ["new", "sale", None][: n % 4],
-        "meta": {"city": ["Oslo", "Lima"][n % 2], "visits": n % 13, "geo": {"lat": n / 4}, "note": None},
-    }
-    return json.dumps(row).replace('"AMOUNT"', str(Decimal("7.07") * n if n else "12345678901234567.89"))
-
-
-ROWS = {
-    "t": [order(n) for n in range(200)],
-    "u": [json.dumps({"id": n, "name": f"user {n}"}) for n in range(12)],
-    "a": [json.dumps({"n": n}) for n in [1, 1, 1, 2, 3]],
-    "b": [json.dumps({"n": n}) for n in [1, 2, 3]],
-}
-
-
-def same(ours, theirs):
-    """Numbers count by their value, and must be exact unless one side has a float."""
-    if isinstance(ours, list | tuple) and isinstance(theirs, list | tuple):
-        return len(ours) == len(theirs) and all(map(same, ours, theirs))
-    kinds = {type(ours), type(theirs)}
-    if float in kinds and kinds <= {int, float, Decimal}:
-        return math.isclose(ours, theirs, rel_tol=1e-13)
-    return ours == theirs and (len(kinds) == 1 or kinds <= {int, Decimal})
-
-
-def answer(connection, statement):
-    try:
-        rows = connection.execute(statement).fetchall()
-    except psycopg.Error as error:
-        return error
-    return (
-        rows if "order by" in statement or " limit " in statement else sorted(rows, key=lambda row: list(map(str, row)))
-    )
-
-
-def verdict(ours, theirs):
-    if not isinstance(ours, psycopg.Error):
-        return "equal" if same(ours, theirs) else "differs"
-    if ours.sqlstate in [None, "XX000"] or " { " in str(ours):
-        return "failed without a cause"
-    return "equal" if isinstance(theirs, psycopg.Error) else "refused"
-
-
-class Judge(Case):
+class Judge(Judged):
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
-        cls.ports = [cls.serve().pg_port, cls.start_postgres()]
-        cls.urls = [f"postgresql://postgres@127.0.0.1:{port}/postgres" for port in cls.ports]
+        cls.ports = [cls.port, cls.start_postgres()]
+        cls.urls = [url_of(port) for port in cls.ports]
         with psycopg.connect(cls.urls[1]) as postgres:
             for name, columns in TABLES.items():
-                cls.topic(name, "\n".join(ROWS[name]).encode())
                 postgres.execute(f"create table {name} ({columns})")
                 filling = f"insert into {name} select * from json_populate_recordset(null::{name}, %s)"
                 postgres.execute(filling, [f"[{','.join(ROWS[name])}]"])
@@ -144,32 +74,21 @@ class Judge(Case):
         until(lambda: subprocess.run(is_ready).returncode == 0, "PostgreSQL is ready")
         return port
 
-    def connect(self, url, zone):
-        connection = psycopg.connect(url, autocommit=True, options=f"-c TimeZone={zone}")
-        connection.adapters.register_loader("json", psycopg.types.string.TextLoader)
-        self.addCleanup(connection.close)
-        return connection
-
-    def test_statements(self):
-        lines = [line for line in (HERE / "statements.sql").read_text().splitlines() if line[:2] not in ["", "--"]]
-        counts, wrong = Counter(), {}
-        for zone in ["UTC", "Europe/Berlin"]:
-            connections = [self.connect(url, zone) for url in self.urls]
-            for line in lines:
-                wanted, statement = (
-                    line.split(": ", 1) if line.startswith(("refused:", "differs:")) else ("equal", line)
-                )
-                ours, theirs = (answer(connection, statement) for connection in connections)
-                found = verdict(ours, theirs)
-                counts[found] += zone == "UTC"
-                if found != wanted:
-                    if isinstance(ours, list) and isinstance(theirs, list):
-                        ours, theirs = next(
-                            (pair for pair in zip(ours, theirs, strict=False) if not same(*pair)), (ours, theirs)
-                        )
-                    wrong.setdefault(line, f"{found} in {zone}: {line}\n  dlog: {ours!s:.400}\n  real: {theirs!s:.400}")
-        print(f"{len(lines)} statements: {dict(counts)}")
-        self.assertFalse(wrong, "\n".join(wrong.values()))
+    def test_the_recorded_answers_are_those_of_postgresql(self):
+        connections = {zone: self.connect(self.urls[1], zone) for zone in ZONES}
+        answers = {
+            statement: {zone: answer(connection, statement) for zone, connection in connections.items()}
+            for _, statement in statements()
+        }
+        if os.environ.get("DLOG_JUDGE_UPDATE"):
+            record(answers)
+        known = recorded()
+        # The rows of a statement that dlog refuses are never compared, and some are random.
+        compared = [statement for wanted, statement in statements() if wanted != "refused"]
+        self.assertEqual(
+            [statement for statement in compared if answers[statement] != known.get(statement)], [], UPDATE
+        )
+        self.assert_answers(answers)
 
     def test_parameters_in_python(self):
         async def by_asyncpg(url, query, value):

@@ -2,9 +2,11 @@
 
 use super::dialect::tree::flow;
 use crate::error::{Error, Kind, Result};
+use datafusion::error::DataFusionError;
 use datafusion::sql::parser::{DFParserBuilder, Statement};
 use datafusion::sql::sqlparser::ast::{self, Visit, Visitor};
 use datafusion::sql::sqlparser::dialect::{Dialect, GenericDialect, PostgreSqlDialect};
+use datafusion::sql::sqlparser::parser::ParserError;
 use std::ops::ControlFlow;
 
 /// The longest statement, its deepest expression and its deepest subquery. They bound the use of
@@ -32,10 +34,10 @@ pub fn parse(sql: &str) -> Result<Statement> {
     let is_copy = sql.trim_start().get(..5).is_some_and(|start| start.eq_ignore_ascii_case("copy "));
     // Version 0.4 also takes the forms of other dialects, such as `FROM t SELECT x`.
     let parsed = parse(&PostgreSqlDialect {}).or_else(|error| parse(&GenericDialect).map_err(|_| error));
-    let mut statements = parsed.map_err(|error| match Error::from(error) {
+    let mut statements = parsed.map_err(|error| match error.find_root() {
         _ if is_copy => writes(),
-        error if error.message.contains("recursion limit") => too_deep(),
-        error => error,
+        DataFusionError::SQL(cause, _) if **cause == ParserError::RecursionLimitExceeded => too_deep(),
+        _ => error.into(),
     })?;
     statements
         .pop_front()

@@ -1,4 +1,4 @@
--- One statement a line, on the tables of judge_sql.py. Each must give PostgreSQL's answer, unless it begins
+-- One statement a line, on the tables of judging.py. Each must give PostgreSQL's answer, unless it begins
 -- with "refused:", or with "differs:" and so is among the differences in docs/sql-dialect.md.
 
 -- Filters and order
@@ -362,3 +362,26 @@ select table_name, table_type from information_schema.tables where table_schema 
 select tablename from pg_tables where schemaname = 'public' order by 1
 select attname, format_type(atttypid, atttypmod) from pg_attribute where attrelid = 't'::regclass and attname in ('ts', 'big', 'price') order by attnum
 select current_schema(), current_setting('server_encoding'), 'u'::regclass::oid = to_regclass('public.u')::oid
+
+-- Neither names nor spellings change the meaning
+select percentile_cont(0.9) within group (order by "RATE OF DESCENT") from (values (10), (20), (110)) v("RATE OF DESCENT")
+select percentile_cont(0.9) within group (order by id + length(' DESC')) from t
+select percentile_cont(0.9) within group (order by id using >), percentile_cont(0.9) within group (order by id using <) from t
+select lag(qty, 1, 5e-1) over (order by id), lead(qty, 1, 1::float8/2) over (order by id) from t order by id
+select lag(qty, 1, sqrt(2)) over (order by id), lag(qty, 1, 1::numeric/4) over (order by id) from t order by id
+select lag(amount, 1, 125e-3) over (order by id), lag(big, 1, 0.5) over (order by id) - big from t order by id
+select lag(qty::int, 1, 5000000000) over (order by id) from t order by id
+select lag(qty, 1, '7') over (order by id), lag(price, 1, '0.5') over (order by id), lag(item, 1, 'n.a.') over (order by id) from t order by id
+select lag(qty, 1, null) over (order by id), lag(price, 1, -1) over (order by id), lag(paid, 1, 'f') over (order by id) from t order by id
+select lag(ts::date, 1, timestamp '2025-01-01 06:30') over (order by id) from t order by id
+select lag(loc, 1, timestamptz '2025-01-01 06:30+05') over (order by id), lag(ts, 1, '2025-07-01 06:30') over (order by id) from t order by id
+select lag(ts - timestamptz '2025-03-01', 1, interval '1 hour') over (order by id) from t order by id
+select user_id, lag(sum(qty), 1, 5e-1) over (order by user_id), lag(count(*), 1, 0) over (order by user_id) from t group by 1 order by 1
+select lag(qty, 1, '0.5') over (order by id) from t order by id
+with r as (select id, 'random()' as how from u) select count(*) from r x join r y using (id)
+with t as (select id from t order by random() limit 10) select count(*) from t
+refused: with r as (select id from t order by random() limit 10) select count(*) from "r" x join "r" y using (id)
+refused: with r as (select id from t order by "random"() limit 10) select count(*) from r x join r y using (id)
+refused: with r as (select id from t order by random() limit 10), s as (select * from r) select count(*) from s x join s y using (id)
+select PG_CATALOG.abs(-1), "pg_catalog".abs(-2)
+select (select relname from pg_class c where not c.oid = 0)

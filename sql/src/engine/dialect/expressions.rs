@@ -82,7 +82,7 @@ pub fn rewrite(expr: Expr) -> Result<Expr> {
             cast(*expr, data_type)
         }
         Expr::TypedString(typed) => cast(Expr::Value(typed.value), typed.data_type),
-        Expr::Interval(ast::Interval { value, leading_field: None, .. }) if value.to_string().contains(':') => {
+        Expr::Interval(ast::Interval { value, leading_field: None, .. }) if may_have_clock(&value) => {
             cast(*value, DataType::Interval { fields: None, precision: None })
         }
         Expr::AtTimeZone { timestamp, time_zone } => call("timezone", [*time_zone, *timestamp]),
@@ -107,7 +107,7 @@ pub fn rewrite(expr: Expr) -> Result<Expr> {
 }
 
 fn rewrite_call(mut function: ast::Function) -> Result<Expr> {
-    function.name.0.retain(|part| part.to_string() != "pg_catalog");
+    function.name.0.retain(|part| part.as_ident().is_none_or(|word| !word.value.eq_ignore_ascii_case("pg_catalog")));
     let name = last_word(&function.name);
     let mut wrap = |wrapper: &str| {
         for arg in arguments(&mut function.args).into_iter().filter(|arg| !matches!(arg, Expr::Value(_))) {
@@ -120,13 +120,13 @@ fn rewrite_call(mut function: ast::Function) -> Result<Expr> {
     match name.as_str() {
         "sum" => wrap("dlog_summand"),
         "avg" | "mean" | "median" => wrap("dlog_real"),
-        "percentile_cont" if function.within_group.len() == 1 => return Ok(percentile(function)),
-        // The default may be of a wider type than the value.
-        "lag" | "lead" => {
-            if let [value, _, default] = &mut arguments(&mut function.args)[..]
-                && default.to_string().contains('.')
-            {
-                **value = call("coalesce", [take(value), call("nullif", [default.clone(), default.clone()])]);
+        "percentile_cont" if function.within_group.len() == 1 => return percentile(function),
+        // DataFusion would cast the default to the value's type, which may be narrower.
+        "lag" | "lead" if function.over.is_some() => {
+            if let [value, _, default] = &mut arguments(&mut function.args)[..] {
+                let widened = call("dlog_common", [value.clone(), default.clone()]);
+                **default = call("dlog_common", [take(default), take(value)]);
+                **value = widened;
             }
         }
         "ceiling" => return Ok(rename(function, "ceil")),
@@ -150,16 +150,33 @@ fn rewrite_call(mut function: ast::Function) -> Result<Expr> {
     Ok(Expr::Function(function))
 }
 
+/// Whether the text of an interval may have a part like `1:30`, which DataFusion can't read.
+fn may_have_clock(text: &Expr) -> bool {
+    match text {
+        Expr::Value(literal) => literal.clone().into_string().is_some_and(|text| text.contains(':')),
+        Expr::UnaryOp { expr, .. } => may_have_clock(expr),
+        _ => true,
+    }
+}
+
 /// DataFusion's own interpolates with only six digits.
-fn percentile(mut function: ast::Function) -> Expr {
+fn percentile(mut function: ast::Function) -> Result<Expr> {
     let key = function.within_group.remove(0);
-    let is_descending = key.to_string().contains(" DESC");
+    let is_descending = match &key.options.sort {
+        None | Some(ast::OrderBySort::Asc) => false,
+        Some(ast::OrderBySort::Desc) => true,
+        Some(ast::OrderBySort::Using(operator)) => match last_word(operator).as_str() {
+            "<" => false,
+            ">" => true,
+            _ => return Err(refuse(&format!("ordering by {operator}"), "write ASC or DESC")),
+        },
+    };
     let share = arguments(&mut function.args).into_iter().next().map_or_else(null, take);
     let mut values = call("array_agg", [cast(key.expr, DataType::Float8)]);
     if let Expr::Function(values) = &mut values {
         values.filter = function.filter;
     }
-    call("dlog_percentile", [values, if is_descending { binary(number(1), Op::Minus, share) } else { share }])
+    Ok(call("dlog_percentile", [values, if is_descending { binary(number(1), Op::Minus, share) } else { share }]))
 }
 
 fn arguments(args: &mut FunctionArguments) -> Vec<&mut Expr> {

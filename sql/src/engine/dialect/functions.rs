@@ -38,6 +38,7 @@ impl Dialect {
     pub(super) fn function(&self, name: &str, args: &[Typed]) -> Result<Option<Expr>> {
         Ok(Some(match (name, args) {
             ("dlog_cast", [value, to]) => self.convert(value.clone(), &to.1)?,
+            ("dlog_common", [value, other]) => self.widen(value, other)?,
             ("dlog_in", [value, items @ ..]) => self.is_in(value, items)?,
             ("dlog_summand" | "dlog_real", [Typed(text, Utf8)]) => {
                 let error = Kind::Misfit.error(format!("{} is text, which has no sum or average", text.schema_name()));

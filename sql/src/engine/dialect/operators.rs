@@ -138,6 +138,35 @@ impl Dialect {
         Ok((self.convert(left, &common)?, self.convert(right, &common)?))
     }
 
+    /// `value` in the type that PostgreSQL chooses for a column that also has `other`.
+    pub(super) fn widen(&self, value: &Typed, other: &Typed) -> Result<Expr> {
+        let is = |test: fn(&DataType) -> bool| test(&value.1) || test(&other.1);
+        let both = |test: fn(&DataType) -> bool| test(&value.1) && test(&other.1);
+        let common = if value.1 == other.1 || is(DataType::is_null) || udf::literal(&other.0).is_some() {
+            value.1.clone()
+        } else if udf::literal(&value.0).is_some() {
+            other.1.clone()
+        } else if both(|kind| matches!(kind, Timestamp(..) | Date32)) {
+            if is(|kind| matches!(kind, Timestamp(_, Some(_)))) { self.zone.data_type() } else { LOCAL }
+        } else if both(|kind| matches!(kind, Duration(_) | Interval(_))) {
+            INTERVAL
+        } else if both(DataType::is_integer) {
+            Int64
+        } else if !both(DataType::is_numeric) {
+            value.1.clone()
+        } else if is(DataType::is_decimal)
+            && let Some((value, other)) = as_exact(value).zip(as_exact(other))
+        {
+            let [(digits, scale), (other_digits, other_scale)] = [sizes(&value), sizes(&other)];
+            let whole = (digits as i8 - scale).max(other_digits as i8 - other_scale);
+            let scale = scale.max(other_scale);
+            return self.convert(value, &Decimal128(DIGITS_MAX.min((whole + scale) as u8), scale));
+        } else {
+            Float64
+        };
+        self.convert(value.clone(), &common)
+    }
+
     pub(super) fn arithmetic(&self, op: Operator, left: Typed, right: Typed) -> Result<Option<Expr>> {
         let read = |text: Typed, other: &DataType| -> Result<Typed> {
             let to = match other {

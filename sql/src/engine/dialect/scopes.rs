@@ -89,7 +89,9 @@ pub fn merge_keys(select: &mut Select, order: Option<&mut OrderBy>) -> Result<()
         _ => SelectItem::ExprWithAlias { expr: value.clone(), alias: key.clone() },
     };
     let expand = |item: SelectItem| match &item {
-        SelectItem::Wildcard(_) if item.to_string() == "*" => merged.iter().map(key_item).chain(star.clone()).collect(),
+        SelectItem::Wildcard(options) if *options == ast::WildcardAdditionalOptions::default() => {
+            merged.iter().map(key_item).chain(star.clone()).collect()
+        }
         SelectItem::UnnamedExpr(Expr::Identifier(name))
             if let Some(key) = merged.iter().find(|(key, _)| key.value == name.value) =>
         {

@@ -2,14 +2,14 @@
 //! PostgreSQL.
 
 use super::names::{self, last_word};
-use super::tree::{call, flow, number, refuse, selects, take};
+use super::tree::{call, flow, has_expr, number, refuse, selects, take};
 use super::{expressions, scopes};
 use crate::engine::script::Words;
 use crate::error::{Error, Result};
 use crate::records::warnings::Warnings;
 use datafusion::sql::sqlparser::ast::{
-    self, Expr, FunctionArg, FunctionArgExpr, LimitClause, Query, Select, SelectItem, SetExpr, TableFactor, VisitMut,
-    VisitorMut,
+    self, Expr, FunctionArg, FunctionArgExpr, LimitClause, Query, Select, SelectItem, SetExpr, TableFactor, Visit,
+    VisitMut, VisitorMut,
 };
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -17,6 +17,8 @@ use std::ops::ControlFlow;
 /// More rows than any sort can hold. Under a limit, DataFusion keeps a sort that it otherwise
 /// drops.
 const ALL_ROWS: u64 = 1 << 40;
+/// The functions that give another value at each call.
+const RANDOM: [&str; 3] = ["random", "rand", "uuid"];
 
 pub struct Rewriter<'a> {
     pub words: &'a Words,
@@ -75,7 +77,7 @@ impl Rewriter<'_> {
     }
 
     fn query(&self, query: &mut Query) -> Result<()> {
-        self.check_random(query)?;
+        check_random(query)?;
         let is_one = matches!(*query.body, SetExpr::Select(_));
         for select in selects(&mut query.body) {
             scopes::merge_keys(select, query.order_by.as_mut().filter(|_| is_one))?;
@@ -96,37 +98,16 @@ impl Rewriter<'_> {
         sort_by_place(query);
         scopes::hide_aliases(query, self.depth == 1, &self.fields)?;
         let sorted_by = match query.order_by.as_ref().map(|order| &order.kind) {
-            Some(ast::OrderByKind::Expressions(keys)) => Vec::from_iter(keys.iter().map(|key| key.expr.to_string())),
-            _ => Vec::new(),
+            Some(ast::OrderByKind::Expressions(keys)) => &keys[..],
+            _ => &[],
         };
         let is_outermost = self.depth == 1;
         let is_used = |name: &str| match is_outermost {
-            true => sorted_by.iter().any(|key| key.trim_matches('"') == name),
+            true => sorted_by.iter().any(|key| matches!(&key.expr, Expr::Identifier(key) if key.value == name)),
             false => self.has_postgres_names || self.words.has_name(name),
         };
         for select in selects(&mut query.body) {
             names::give(select, is_outermost, is_used);
-        }
-        Ok(())
-    }
-
-    /// DataFusion runs a `WITH` query anew for each use.
-    fn check_random(&self, query: &Query) -> Result<()> {
-        for cte in query.with.iter().flat_map(|with| &with.cte_tables) {
-            let name = cte.alias.name.to_string().to_lowercase();
-            let uses = self
-                .words
-                .lower
-                .windows(2)
-                .filter(|pair| ["from", "join", ","].contains(&&*pair[0]) && pair[1] == name);
-            // Its definition may follow a comma too.
-            let uses = uses.count() - usize::from(self.words.has_run(&[",", &name, "as", "("]));
-            if uses > 1 && cte.query.to_string().to_lowercase().contains("random(") {
-                return Err(refuse(
-                    "using a WITH query with random() twice",
-                    "choose rows by a hash, as in order by md5(id::text)",
-                ));
-            }
         }
         Ok(())
     }
@@ -165,6 +146,36 @@ impl Rewriter<'_> {
         }
         Ok(())
     }
+}
+
+/// DataFusion runs a `WITH` query anew for each use.
+fn check_random(query: &Query) -> Result<()> {
+    let Some(ast::With { cte_tables: all, .. }) = &query.with else { return Ok(()) };
+    let is_random = |expr: &Expr| matches!(expr, Expr::Function(call) if RANDOM.contains(&&*last_word(&call.name)));
+    let mut random = Vec::new();
+    for (place, cte) in all.iter().enumerate() {
+        if has_expr(cte, is_random) || random.iter().any(|name| uses(cte, name) > 0) {
+            let name = &cte.alias.name;
+            // Up to the end of its definition, the name means another table.
+            let before: usize = all[..=place].iter().map(|cte| uses(cte, name)).sum();
+            if uses(query, name) > before + 1 {
+                let instead = "choose rows by a hash, as in order by md5(id::text)";
+                return Err(refuse("using a WITH query with random() twice", instead));
+            }
+            random.push(name.clone());
+        }
+    }
+    Ok(())
+}
+
+/// How often a part of a statement reads the table of this name.
+fn uses(part: &impl Visit, name: &ast::Ident) -> usize {
+    let mut count = 0;
+    let _ = ast::visit_relations(part, |table| {
+        count += usize::from(table.0.len() == 1 && last_word(table) == name.value.to_lowercase());
+        ControlFlow::<()>::Continue(())
+    });
+    count
 }
 
 /// With `DISTINCT`, DataFusion doesn't find a sort's expression among those that have an alias.

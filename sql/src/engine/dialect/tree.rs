@@ -23,6 +23,12 @@ pub fn selects(body: &mut SetExpr) -> Vec<&mut Select> {
     }
 }
 
+/// Whether `test` holds for any expression in a part of a statement.
+pub fn has_expr(part: &impl ast::Visit, test: impl Fn(&Expr) -> bool) -> bool {
+    ast::visit_expressions(part, |expr| if test(expr) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
+        .is_break()
+}
+
 pub fn binary(left: Expr, op: Op, right: Expr) -> Expr {
     Expr::BinaryOp { left: left.into(), op, right: right.into() }
 }

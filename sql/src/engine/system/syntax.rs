@@ -2,7 +2,7 @@
 
 use super::{INFORMATION_SCHEMA, PG_CATALOG, tables};
 use crate::engine::dialect::names::{self, last_word};
-use crate::engine::dialect::tree::{call, null, selects, take};
+use crate::engine::dialect::tree::{call, has_expr, null, selects, take};
 use datafusion::sql::sqlparser::ast::{
     self, Expr, FunctionArguments, GroupByExpr, Ident, JoinOperator, ObjectName, ObjectNamePart, Query, Select,
     SelectItem, SetExpr, TableFactor, TableWithJoins, Value, VisitMut, VisitorMut, visit_expressions,
@@ -130,16 +130,30 @@ fn never() -> Expr {
 
 fn is_of_arrays(function: &ast::Function) -> bool {
     let FunctionArguments::List(list) = &function.args else { return false };
-    let first = list.args.first().map(ToString::to_string).unwrap_or_default();
-    last_word(&function.name) == "array_to_string" && (first.ends_with("acl") || first.contains("reloptions"))
+    let is_array = |expr: &Expr| column_of(expr).is_some_and(|name| name.ends_with("acl") || name == "reloptions");
+    last_word(&function.name) == "array_to_string" && list.args.first().is_some_and(|first| has_expr(first, is_array))
+}
+
+fn column_of(expr: &Expr) -> Option<&str> {
+    match expr {
+        Expr::Identifier(name) => Some(&name.value),
+        Expr::CompoundIdentifier(parts) => Some(&parts.last()?.value),
+        _ => None,
+    }
 }
 
 /// Whether a `select` looks one table's row up by its id.
 fn is_by_oid(select: &Select) -> bool {
-    let condition = select.selection.as_ref().map(ToString::to_string).unwrap_or_default();
-    matches!(&select.from[..], [only] if only.joins.is_empty())
-        && condition.contains(".oid = ")
-        && !condition.contains(" OR ")
+    matches!(&select.from[..], [only] if only.joins.is_empty()) && select.selection.as_ref().is_some_and(fixes_oid)
+}
+
+fn fixes_oid(condition: &Expr) -> bool {
+    match condition {
+        Expr::Nested(inner) => fixes_oid(inner),
+        Expr::BinaryOp { left, op: ast::BinaryOperator::And, right } => fixes_oid(left) || fixes_oid(right),
+        Expr::BinaryOp { left, op: ast::BinaryOperator::Eq, .. } => column_of(left) == Some("oid"),
+        _ => false,
+    }
 }
 
 /// Whether it has a row even without any input.
@@ -153,8 +167,7 @@ fn is_one_group(select: &Select) -> bool {
         }
         Continue::<()>(())
     });
-    let has_aggregate = visit_expressions(&items, |expr| if is_aggregate(expr) { Break(()) } else { Continue(()) });
-    matches!(&select.group_by, GroupByExpr::Expressions(keys, _) if keys.is_empty()) && has_aggregate.is_break()
+    matches!(&select.group_by, GroupByExpr::Expressions(keys, _) if keys.is_empty()) && has_expr(&items, is_aggregate)
 }
 
 /// The tables without which a `select` has no row.
