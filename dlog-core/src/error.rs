@@ -49,8 +49,8 @@ macro_rules! numbered {
     };
 }
 
-/// Stands in the message of every failed read from the object store. A reason would serve better,
-/// but it would replace the released `code` in JSON.
+/// Stands in the message of every failed read from the object store, where commands up to version 0.5
+/// look for it. Later ones go by [`ErrorReason::TieredStorage`].
 pub const TIERED_STORAGE: &str = "tiered storage";
 
 numbered! {
@@ -150,6 +150,10 @@ numbered! {
         MirrorTopic = 8, "mirror_topic";
         /// The name belongs to another kind of group. The code is `group_in_use`.
         NotAQueue = 9, "not_a_queue";
+        /// A read from the object store has failed. The code is `unavailable` or `corrupt_data`.
+        TieredStorage = 10, "tiered_storage";
+        /// A topic setting is refused. The code is `invalid_argument`, `unsupported` or `unsafe_refused`.
+        InvalidSetting = 11, "invalid_setting";
     }
 }
 
@@ -287,9 +291,15 @@ impl ErrorDetail {
         self
     }
 
-    /// The name that users see: the reason's if there is one, and else the code's.
+    /// The reason, if users see it in place of the code. An error that a release has reported by its
+    /// code keeps that name and its exit code, since scripts depend on both.
+    pub fn shown_reason(&self) -> Option<ErrorReason> {
+        self.reason.filter(|reason| !matches!(reason, ErrorReason::TieredStorage | ErrorReason::InvalidSetting))
+    }
+
+    /// The name that users see: that of [`ErrorDetail::shown_reason`], or else the code's.
     pub fn name(&self) -> &'static str {
-        self.reason.map_or(self.code.name(), ErrorReason::name)
+        self.shown_reason().map_or(self.code.name(), ErrorReason::name)
     }
 
     /// Adds the leader and its address.

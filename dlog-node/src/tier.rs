@@ -10,7 +10,7 @@ pub mod remote;
 use crate::base::config::NodeConfig;
 use crate::metrics::Metrics;
 use cache::Cache;
-use dlog_core::error::{ErrorCode, ErrorDetail, Stage, TIERED_STORAGE};
+use dlog_core::error::{ErrorCode, ErrorDetail, ErrorReason, Stage, TIERED_STORAGE};
 use dlog_core::{ClusterId, LogId};
 use dlog_tier::{Object, Origin, StoreError};
 pub use flight::Flight;
@@ -59,5 +59,5 @@ impl Tier {
 /// The error for a reader whose records are in a store that can't be used.
 pub fn unavailable(reason: impl Display) -> ErrorDetail {
     let text = format!("the records are in {TIERED_STORAGE}, which can't be read at the moment: {reason}");
-    ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Storage, text)
+    ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Storage, text).with_reason(ErrorReason::TieredStorage)
 }

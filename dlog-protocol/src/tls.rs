@@ -189,7 +189,12 @@ fn explained(address: &str, error: &io::Error) -> io::Error {
 
 /// What is wrong with the other side's certificate, if a handshake has failed for that.
 pub fn refused_certificate(error: &io::Error) -> Option<String> {
-    let error = error.get_ref()?.downcast_ref::<rustls::Error>()?;
+    let inner = error.get_ref()?;
+    // HTTP clients wrap the handshake's error once more.
+    if let Some(wrapped) = inner.downcast_ref::<io::Error>() {
+        return refused_certificate(wrapped);
+    }
+    let error = inner.downcast_ref::<rustls::Error>()?;
     matches!(error, rustls::Error::InvalidCertificate(_)).then(|| in_words(error))
 }
 

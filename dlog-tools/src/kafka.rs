@@ -27,6 +27,24 @@ pub enum Error {
     /// An operator must change something first.
     #[error("{0}")]
     Refused(String),
+    /// The login lacks a permission.
+    #[error("the source's login has no permission for {request} ({code})")]
+    Denied { request: String, code: ResponseError },
+    /// Any other error code in an answer. Another attempt may work.
+    #[error("the source answers {request} with {code}")]
+    Answered { request: String, code: ResponseError },
+}
+
+impl Error {
+    /// Whether it stays until an operator acts.
+    pub fn is_permanent(&self) -> bool {
+        matches!(self, Error::Refused(_) | Error::Denied { .. })
+    }
+
+    /// Whether an open transaction holds a group's offsets back.
+    pub fn is_unstable_commit(&self) -> bool {
+        matches!(self, Error::Answered { code: ResponseError::UnstableOffsetCommit, .. })
+    }
 }
 
 /// Checks the error code in the answer to a request.
@@ -34,10 +52,10 @@ fn check(request: &str, code: i16) -> Result<(), Error> {
     use ResponseError::{ClusterAuthorizationFailed, GroupAuthorizationFailed, TopicAuthorizationFailed};
     match ResponseError::try_from_code(code) {
         None => Ok(()),
-        Some(error @ (TopicAuthorizationFailed | GroupAuthorizationFailed | ClusterAuthorizationFailed)) => {
-            Err(Error::Refused(format!("the source's login has no permission for {request} ({error})")))
+        Some(code @ (TopicAuthorizationFailed | GroupAuthorizationFailed | ClusterAuthorizationFailed)) => {
+            Err(Error::Denied { request: request.to_owned(), code })
         }
-        Some(error) => Err(Error::Transient(format!("the source answers {request} with {error}"))),
+        Some(code) => Err(Error::Answered { request: request.to_owned(), code }),
     }
 }
 

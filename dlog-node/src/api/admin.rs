@@ -39,12 +39,12 @@ use crate::cluster::audit;
 use crate::cluster::registration::command;
 use crate::state::context::NodeContext;
 use dlog_core::ProducerId;
-use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::error::{ErrorCode, ErrorDetail, ErrorReason, Stage};
 use dlog_core::limits::PRODUCER_ID_BLOCK;
 use dlog_replication::command::{AllocateProducerIds, DeleteTopic};
 use dlog_replication::level::LEVEL_OF_RANDOM_PRODUCERS;
 use dlog_replication::settings::SettingError;
-use dlog_replication::{Catalogue, Command, CommandBody, CommandId, CommandOutcome, Rejection};
+use dlog_replication::{Catalogue, Command, CommandBody, CommandId, CommandOutcome, Rejection, RejectionCode};
 use std::time::Duration;
 
 /// Longest wait for group 0, whatever the caller's own deadline.
@@ -52,7 +52,8 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Converts the rejection of a command to an error for the client, with outcome rejected.
 pub(super) fn rejection(rejection: &Rejection) -> ErrorDetail {
-    ErrorDetail::rejected(rejection.code.error_code(), Stage::Apply, rejection.message.clone())
+    let error = ErrorDetail::rejected(rejection.code.error_code(), Stage::Apply, rejection.message.clone());
+    if rejection.code == RejectionCode::InvalidSetting { error.with_reason(ErrorReason::InvalidSetting) } else { error }
 }
 
 /// The error for an outcome that doesn't match the command.
@@ -72,10 +73,11 @@ pub(super) fn dry_run(catalogue: &Catalogue, body: CommandBody) -> (CommandOutco
 
 /// The error for a setting that is refused.
 fn refuse_setting(error: SettingError) -> ErrorDetail {
-    match error {
-        SettingError::Level { .. } => ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, error.to_string()),
-        _ => invalid_argument(error.to_string()),
-    }
+    let code = match error {
+        SettingError::Level { .. } => ErrorCode::Unsupported,
+        _ => ErrorCode::InvalidArgument,
+    };
+    ErrorDetail::rejected(code, Stage::Service, error.to_string()).with_reason(ErrorReason::InvalidSetting)
 }
 
 /// Allocates consecutive unique producer ids. Returns the first id and the number of ids.

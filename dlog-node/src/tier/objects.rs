@@ -4,7 +4,7 @@
 use super::flight::Flight;
 use super::parts::{Batches, FetchError, Parts, Place, landed};
 use super::{Tier, unavailable};
-use dlog_core::error::{ErrorCode, ErrorDetail, Stage, TIERED_STORAGE};
+use dlog_core::error::{ErrorCode, ErrorDetail, ErrorReason, Stage, TIERED_STORAGE};
 use dlog_core::tier::Point;
 use dlog_core::{LogId, Offset, TimestampMs};
 use dlog_tier::{Chain, Listing, ObjectName, keys};
@@ -230,7 +230,7 @@ impl LogObjects {
         };
         let text = damage.to_string();
         known.damage = Some((offset, damage));
-        ErrorDetail::rejected(ErrorCode::CorruptData, Stage::Storage, text)
+        ErrorDetail::rejected(ErrorCode::CorruptData, Stage::Storage, text).with_reason(ErrorReason::TieredStorage)
     }
 
     /// The damage that a reader has met last.

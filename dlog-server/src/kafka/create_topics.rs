@@ -3,7 +3,7 @@
 use super::errors::KafkaError;
 use super::topic_list::{each_once, node_set, refused};
 use super::{Broker, configs, topic_ids};
-use dlog_core::error::{ErrorCode, ErrorDetail};
+use dlog_core::error::{ErrorCode, ErrorDetail, ErrorReason};
 use dlog_core::limits::{PARTITIONS_PER_TOPIC_MAX, REPLICAS_PER_PARTITION_MAX};
 use dlog_node::api::admin::create::{Created, NewTopic, create_all};
 use dlog_node::auth::{Operation, Permission};
@@ -35,7 +35,7 @@ pub async fn answer(broker: &Broker, request: CreateTopicsRequest, version: i16)
     };
     let create = |topics| create_all(broker.context(), &broker.caller, topics, request.validate_only);
     let result = |(topic, done): (CreatableTopic, Result<Result<Created, ErrorDetail>, KafkaError>)| {
-        let done = done.and_then(|done| done.map_err(|error| to_kafka(broker, &topic, error)));
+        let done = done.and_then(|done| done.map_err(|error| to_kafka(broker, error)));
         let (error, text) = broker.code_and_text(ApiKey::CreateTopics, done.as_ref().map(drop).map_err(Clone::clone));
         let result = CreatableTopicResult::default().with_name(topic.name.clone()).with_error_code(error);
         match done {
@@ -122,13 +122,10 @@ fn assignment(catalogue: &Catalogue, topic: &CreatableTopic) -> Result<Vec<NodeS
     }
 }
 
-fn to_kafka(broker: &Broker, topic: &CreatableTopic, error: ErrorDetail) -> KafkaError {
+fn to_kafka(broker: &Broker, error: ErrorDetail) -> KafkaError {
     let number = broker.number(&error);
-    let names_a_setting = topic.configs.iter().any(|setting| error.message.starts_with(setting.name.as_str()));
     let number = match error.code {
-        ErrorCode::InvalidArgument | ErrorCode::Unsupported | ErrorCode::UnsafeRefused if names_a_setting => {
-            ResponseError::InvalidConfig.code()
-        }
+        _ if error.reason == Some(ErrorReason::InvalidSetting) => ResponseError::InvalidConfig.code(),
         // Clients would take UNSUPPORTED_VERSION to be about the request's version.
         ErrorCode::Unsupported => ResponseError::InvalidReplicaAssignment.code(),
         _ => number,

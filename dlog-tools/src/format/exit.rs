@@ -71,7 +71,7 @@ impl Exit {
     pub fn of_detail(detail: &ErrorDetail) -> Exit {
         match (detail.outcome, detail.code) {
             (Outcome::Unknown, _) => Exit::OutcomeUnknown,
-            (_, ErrorCode::UnsafeRefused) if detail.reason.is_none() => Exit::Unsafe,
+            (_, ErrorCode::UnsafeRefused) if detail.shown_reason().is_none() => Exit::Unsafe,
             _ => Exit::Failed,
         }
     }

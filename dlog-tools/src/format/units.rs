@@ -58,12 +58,14 @@ pub fn timestamp_ms(text: &str) -> Result<i64, String> {
     if let Ok(time) = text.parse::<Timestamp>() {
         return Ok(time.as_millisecond());
     }
-    Err(match text.parse::<DateTime>() {
-        Ok(_) if text.contains(':') => {
-            format!("{text:?} has no time zone: add Z for UTC, or an offset like +02:00")
-        }
-        _ => format!("{text:?} is not an RFC 3339 time, like 2013-07-01T00:00:00-05:00"),
-    })
+    if is_date_and_time(text) {
+        return Err(format!("{text:?} has no time zone: add Z for UTC, or an offset like +02:00"));
+    }
+    Err(format!("{text:?} is not an RFC 3339 time, like 2013-07-01T00:00:00-05:00"))
+}
+
+fn is_date_and_time(text: &str) -> bool {
+    text.contains(':') && text.parse::<DateTime>().is_ok()
 }
 
 /// This machine's time, in milliseconds since the epoch.
@@ -90,10 +92,10 @@ pub fn moment_ms(text: &str, now_ms: i64) -> Result<i64, String> {
     {
         return Ok(midnight.timestamp().as_millisecond());
     }
-    timestamp_ms(text).map_err(|error| match error.contains("RFC 3339") {
-        true => format!("{error}, nor a date, milliseconds since 1970, or an age like -1h30m"),
-        false => error,
-    })
+    if is_date_and_time(text) {
+        return timestamp_ms(text);
+    }
+    timestamp_ms(text).map_err(|error| format!("{error}, nor a date, milliseconds since 1970, or an age like -1h30m"))
 }
 
 /// Parses milliseconds since the epoch. Rejects a number that looks like a time in another unit.

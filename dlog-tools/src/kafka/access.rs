@@ -79,8 +79,7 @@ impl Kafka {
     pub async fn access(&self, metadata: &Metadata) -> Access {
         let acls = self.acls(metadata).await;
         // A cluster without an authorizer shows its users to everybody, unless it is an open dlog.
-        let has_none =
-            |error: &Error| matches!((&acls, error), (Ok(None), Error::Refused(why)) if why.contains("permission"));
+        let has_none = |error: &Error| matches!((&acls, error), (Ok(None), Error::Denied { .. }));
         let users =
             self.users(metadata).await.or_else(|error| if has_none(&error) { Ok(Vec::new()) } else { Err(error) });
         Access { acls: acls.map(Option::unwrap_or_default), quotas: self.quotas(metadata).await, users }

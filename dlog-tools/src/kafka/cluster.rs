@@ -147,7 +147,7 @@ impl Kafka {
                 Ok(found) if found.brokers.is_empty() => {}
                 Ok(found) if before.is_none_or(|before| before.cluster_id == found.cluster_id) => return Ok(found),
                 Ok(_) => failure = Error::Refused(format!("another cluster now answers at {address}")),
-                Err(error) if matches!(failure, Error::Transient(_)) => failure = error,
+                Err(error) if !failure.is_permanent() => failure = error,
                 Err(_) => {}
             }
         }

@@ -7,7 +7,7 @@ use super::plan::{Options, plan};
 use super::retries::retry;
 use super::verdict::{Finding, Severity, list};
 use super::{settings, survey, together};
-use crate::kafka::{self, Fetcher, Kafka, Metadata};
+use crate::kafka::{Fetcher, Kafka, Metadata};
 use dlog_core::limits::BATCH_BYTES_MAX;
 use dlog_core::text::flag;
 use dlog_core::{Offset, TopicName, copy, units};
@@ -130,7 +130,7 @@ async fn read_first(source: &Kafka, fetcher: &Fetcher, metadata: &Metadata, topi
                 "let those records expire, skip them with `run --accept-loss`",
             )
         }
-        Err(error @ kafka::Error::Refused(_)) => {
+        Err(error) if error.is_permanent() => {
             found(format!("topic {name} can't be read: {error}"), "give the login Read on it")
         }
         Err(error) => found(format!("topic {name} can't be read: {error}"), "check again"),

@@ -133,6 +133,8 @@ pub struct Groups {
 pub struct Group {
     pub name: String,
     pub has_members_at_source: bool,
+    /// Whether the source withholds its offsets until a transaction ends.
+    pub has_open_transaction: bool,
     pub source: Known<Vec<GroupPosition>>,
     /// The source's settings, if it is a share group.
     pub queue: Option<Config>,

@@ -18,7 +18,7 @@ pub fn is_permanent(error: &anyhow::Error) -> bool {
     use ErrorCode::*;
     match error.downcast_ref::<dlog_client::Error>() {
         // A full topic gets room again.
-        Some(error) if error.reason().is_some() => false,
+        Some(error) if error.detail().shown_reason().is_some() => false,
         Some(error) => [
             InvalidArgument,
             InvalidTopicName,
@@ -32,7 +32,7 @@ pub fn is_permanent(error: &anyhow::Error) -> bool {
         ]
         .contains(&error.code()),
         None => {
-            let is_refused = matches!(error.downcast_ref(), Some(kafka::Error::Refused(_)));
+            let is_refused = error.downcast_ref().is_some_and(kafka::Error::is_permanent);
             is_refused || error.is::<Diverged>() || error.is::<Unfit>() || error.is::<ExitError>()
         }
     }

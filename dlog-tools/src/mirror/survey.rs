@@ -116,10 +116,11 @@ pub(super) async fn source_groups(
     let named = Vec::from_iter(named.filter(|name| selection.has_group(name)));
     let (found, failures) = source.groups(metadata, |name| selection.has_group(name), &named, is_final).await;
     let errors = failures.iter().chain(found.values().filter_map(|group| group.positions.as_ref().err()));
-    let may_pass = errors.into_iter().any(|error| matches!(error, kafka::Error::Transient(_)));
+    let may_pass = errors.into_iter().any(|error| !error.is_permanent());
     let mut all = Vec::from_iter(found.into_iter().map(|(name, group)| Group {
         name,
         has_members_at_source: group.has_members,
+        has_open_transaction: group.positions.as_ref().is_err_and(kafka::Error::is_unstable_commit),
         source: group.positions.map_err(|error| error.to_string()),
         queue: group.queue,
         copy: Ok(GroupCopy::default()),

@@ -62,13 +62,31 @@ pub struct Finding {
     pub offsets: Option<Range<u64>>,
     /// A whole sentence, with the names.
     pub detail: String,
+    /// Why its topic is not copied, if that is what was found.
+    pub cause: Option<String>,
     /// The ways out; may be empty.
     pub next: String,
 }
 
 impl Finding {
     pub fn new(code: &'static str, severity: Severity, detail: String, next: impl Into<String>) -> Finding {
-        Finding { code, severity, topic: None, partition: None, group: None, offsets: None, detail, next: next.into() }
+        Finding {
+            code,
+            severity,
+            topic: None,
+            partition: None,
+            group: None,
+            offsets: None,
+            detail,
+            cause: None,
+            next: next.into(),
+        }
+    }
+
+    /// A topic is not copied in this state.
+    pub fn stopped(topic: &str, state: State, severity: Severity, cause: String, next: String) -> Finding {
+        let detail = format!("topic {topic} is not copied ({}): {cause}", state.name());
+        Finding { cause: Some(cause), ..Finding::new(state.name(), severity, detail, next).of_topic(topic) }
     }
 
     #[must_use]

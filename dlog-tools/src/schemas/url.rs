@@ -3,6 +3,7 @@
 use super::settings::Endpoint;
 use super::{Answer, Cause, Name, Registered, RegistryError};
 use dlog_core::limits::MIB;
+use dlog_protocol::tls::refused_certificate;
 use dlog_schema::SchemaId;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::header::{ACCEPT, AUTHORIZATION};
@@ -61,10 +62,11 @@ impl Api {
     }
 
     fn failure(&self, error: reqwest::Error) -> RegistryError {
-        let text = format!("{:#}", anyhow::Error::from(error.without_url()));
-        match text.contains("certificate") {
-            true => self.error(Cause::Other, &format!("isn't trusted: {text}"), "--schema-registry-ca"),
-            false => self.error(Cause::Outage, &format!("doesn't answer: {text}"), "--schema-registry"),
+        let error = anyhow::Error::from(error.without_url());
+        if error.chain().filter_map(|cause| cause.downcast_ref()).find_map(refused_certificate).is_some() {
+            self.error(Cause::Other, &format!("isn't trusted: {error:#}"), "--schema-registry-ca")
+        } else {
+            self.error(Cause::Outage, &format!("doesn't answer: {error:#}"), "--schema-registry")
         }
     }
 

@@ -98,6 +98,7 @@ async fn each_topic_of_a_request_is_checked_by_itself() {
         (assign(topic("stranger", -1, -1), &[(0, [1, -1])]), failed(ResponseError::InvalidReplicaAssignment)),
         (set(topic("two", 1, 2), "min.insync.replicas", "1"), failed(ResponseError::InvalidConfig)),
         (set(topic("tiered", 1, 3), "remote.storage.enable", "maybe"), failed(ResponseError::InvalidConfig)),
+        (set(topic("uncompacted", 1, 3), "kv.partitioner", "murmur2"), failed(ResponseError::InvalidConfig)),
         (topic("a", 1, 9), failed(ResponseError::TopicAlreadyExists)),
         (topic("twice", 1, 1), failed(ResponseError::InvalidRequest)),
     ]

@@ -89,14 +89,10 @@ fn topic_json(topic: &Topic, state: State, verdict: &Verdict) -> Value {
             "source_high_watermark": source.map(|it| it.high_watermark), "lag": topic.lag(number, state),
         })
     });
-    let is_stopped = !matches!(state, State::Absent | State::Mirroring | State::Promoted);
-    let cause = verdict
-        .findings
-        .iter()
-        .find(|it| is_stopped && it.code == state.name() && it.topic.as_ref() == Some(&topic.name));
+    let mut findings = verdict.findings.iter().filter(|it| it.topic.as_ref() == Some(&topic.name));
     json!({
         "name": topic.name, "state": state.name(), "current_ms": topic.current_ms(), "partitions": Value::from_iter(partitions),
-        "detail": cause.and_then(|cause| Some(cause.detail.split_once("): ")?.1)),
+        "detail": findings.find_map(|it| it.cause.as_ref()),
     })
 }
 

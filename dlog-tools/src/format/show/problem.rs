@@ -2,7 +2,7 @@
 
 use crate::format::exit::{Exit, ExitError};
 use crate::format::out;
-use dlog_core::error::{ErrorCode, ErrorDetail, ErrorReason, TIERED_STORAGE};
+use dlog_core::error::{ErrorCode, ErrorDetail, ErrorReason};
 use dlog_core::text::escape;
 
 /// Prints an error on standard error and returns the exit code. A closed standard output isn't an
@@ -58,7 +58,7 @@ pub fn next_step(detail: &ErrorDetail) -> Option<&'static str> {
         Some(ErrorReason::NotAQueue) => Some("`dlog queue create` turns a group without members into a queue"),
         Some(ErrorReason::NotATable | ErrorReason::KeyNotFound | ErrorReason::ConditionFailed) => None,
         // The codes of these errors are those of a damaged disk, and of a node that is down.
-        _ if detail.message.contains(TIERED_STORAGE) => {
+        Some(ErrorReason::TieredStorage) => {
             Some("`dlog tier check` tests the store from every node, and `dlog tier status` shows what it should have")
         }
         _ => next_command(detail.code),
@@ -129,6 +129,22 @@ mod tests {
     fn a_name_in_an_answer_forges_no_advice() {
         let detail = ErrorDetail::rejected(ErrorCode::GroupInUse, Stage::Service, "c\nnext: rm reads it");
         assert_eq!(text(&detail.into()).lines().filter(|line| line.starts_with("next:")).count(), 1);
+    }
+
+    #[test]
+    fn advice_follows_the_reason_and_not_the_message() {
+        let named = ErrorDetail::rejected(ErrorCode::UnknownGroup, Stage::Service, "no group \"tiered storage\"");
+        assert_eq!(next_step(&named), next_command(ErrorCode::UnknownGroup));
+        let lost = ErrorDetail::rejected(ErrorCode::CorruptData, Stage::Storage, "lost");
+        let shown = text(&lost.with_reason(ErrorReason::TieredStorage).into());
+        assert!(shown.contains("(corrupt_data at storage") && shown.contains("dlog tier check"), "{shown}");
+    }
+
+    #[test]
+    fn a_refused_setting_keeps_its_released_name_and_exit_code() {
+        let refused = ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Service, "no store");
+        let refused = refused.with_reason(ErrorReason::InvalidSetting);
+        assert_eq!((refused.name(), Exit::of_error(&refused.into())), ("unsafe_refused", Exit::Unsafe));
     }
 
     #[test]

@@ -25,8 +25,7 @@ pub fn plan(facts: &Facts, group: &Group, options: &Options, plan: &mut Plan) {
         (Ok(positions), Ok(copy), None) => (positions, copy),
         (Err(why), ..) | (_, Err(why), _) | (.., Some(why)) => {
             let detail = format!("group {} is not copied: {why}", quote(name));
-            let is_pending = why.contains("UnstableOffsetCommit");
-            let cause = if is_pending { "let its open transaction end" } else { "remove the cause" };
+            let cause = if group.has_open_transaction { "let its open transaction end" } else { "remove the cause" };
             let next = format!("{cause}, or leave it out with {}", flag("--exclude-group", name));
             plan.find(Finding::new("group_failed", Severity::Unknown, detail, next).of_group(name));
             return plan.verdict.groups.push((name.clone(), GroupState::Unknown));

@@ -27,15 +27,13 @@ pub fn plan(facts: &Facts, topic: &Topic, options: &Options, plan: &mut Plan) ->
                 records::plan(facts, topic, options, matches!(set_up, Ok(true)), plan);
             }
             let Some(Failure { why, next }) = set_up.err().or_else(|| failure(topic)) else { return state };
-            let detail = format!("topic {} is not copied (failed): {why}", topic.name);
             let next = format!("{next}, or leave the topic out with {}", flag("--exclude", &topic.name));
-            plan.find(Finding::new(State::Failed.name(), Severity::Unknown, detail, next).of_topic(&topic.name));
+            plan.find(Finding::stopped(&topic.name, State::Failed, Severity::Unknown, why, next));
             State::Failed
         }
         _ => {
-            let detail = format!("topic {} is not copied ({}): {why}", topic.name, state.name());
             let next = ways_out(facts, topic, state);
-            plan.find(Finding::new(state.name(), Severity::Loss, detail, next).of_topic(&topic.name));
+            plan.find(Finding::stopped(&topic.name, state, Severity::Loss, why, next));
             state
         }
     }

@@ -11,7 +11,7 @@ use crate::base::random::random_seed;
 use crate::cluster::tier_check::{self, in_time, remote};
 use crate::state::context::NodeContext;
 use bytes::Bytes;
-use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::error::{ErrorCode, ErrorDetail, ErrorReason, Stage};
 use dlog_replication::command::{AlterTopic, CreateTopic, SetTierStore};
 use dlog_replication::settings::REMOTE_STORAGE;
 use dlog_replication::{Catalogue, CommandBody};
@@ -103,7 +103,7 @@ async fn choose(
 
 fn refused(why: &str) -> ErrorDetail {
     let text = format!("{REMOTE_STORAGE} can't be true: {why}; `dlog tier check` shows the result of every node");
-    ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Service, text)
+    ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Service, text).with_reason(ErrorReason::InvalidSetting)
 }
 
 #[cfg(test)]

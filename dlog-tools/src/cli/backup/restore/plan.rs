@@ -8,7 +8,7 @@ use crate::cli::backup::replicas::Replicas;
 use crate::format::out;
 use anyhow::{Context, ensure};
 use dlog_client::v1::PartitionOffsets;
-use dlog_client::{Client, NewTopic, OffsetsQuery};
+use dlog_client::{Client, ErrorCode, NewTopic, OffsetsQuery, Stage};
 use dlog_core::TopicId;
 use dlog_core::copy::{SOURCE, active_source};
 use dlog_core::limits::BATCH_BYTES_MAX;
@@ -136,7 +136,11 @@ impl Planner {
             // A mirror needs the same level, and a login without a role can't ask for that.
             let config = [(SOURCE.to_owned(), "-".to_owned())].into();
             let tried = admin.create_topic(NewTopic { dry_run: true, config, ..plan.new_topic() }).await;
-            let is_too_old = |error: dlog_client::Error| error.detail().message.contains(SOURCE);
+            // The service checks only the setting. Old nodes, which don't know it, send no reason.
+            let is_too_old = |error: dlog_client::Error| {
+                error.stage() == Stage::Service
+                    && matches!(error.code(), ErrorCode::InvalidArgument | ErrorCode::Unsupported)
+            };
             ensure!(
                 !tried.is_err_and(is_too_old),
                 "--keep-offsets needs version 0.4 on all nodes; then run `dlog cluster finish-upgrade`"
