@@ -19,6 +19,7 @@ mod filters;
 mod full;
 mod groups;
 mod http;
+mod jobs;
 mod kafka;
 mod life;
 mod logins;
@@ -78,6 +79,7 @@ const OPERATIONS: &[(&str, usize, Action)] = &[
     ("commit-kafka", 3, groups::read_by_kafka),
     ("workers", 2, workers::finish_a_topic),
     ("queue", 2, queues::finish_a_topic),
+    ("jobs", 2, jobs::work),
     ("table-write", 2, table::write),
     ("table-replica", 1, table::replace_a_replica),
     ("seek", 1, groups::seek),
@@ -112,6 +114,7 @@ const READERS: &[(&str, Action)] = &[
     ("filter-http", filters::by_http),
     ("decrypt", encryption::read),
     ("table", table::read),
+    ("job-counts", jobs::count),
     ("sql", sql::read),
     ("restore", backup::restore),
     ("mirror", mirror::copy),
@@ -187,6 +190,7 @@ fn live(seed: u64, rounds: usize) {
             action(life);
         }
     };
+    act(&mut life, "jobs", jobs::work);
     if released.is_some() {
         BEFORE_UPGRADE.iter().for_each(|&(name, action)| act(&mut life, name, action));
         act(&mut life, "upgrade", nodes::upgrade);
@@ -196,7 +200,8 @@ fn live(seed: u64, rounds: usize) {
     // Whatever the order was, a comparison reads from the store.
     steps.push(("tier-drop", tiering::wait_for_a_drop));
     // The loss of the store comes last, because it takes most records along.
-    let last: &[(&str, Action)] = &[("schemas", schemas::write_and_decode), ("tier-reset", tiering::lose_the_store)];
+    let last: &[(&str, Action)] =
+        &[("jobs", jobs::work), ("schemas", schemas::write_and_decode), ("tier-reset", tiering::lose_the_store)];
     for few in steps.chunks(COMPARE_EVERY).chain([last]) {
         few.iter().for_each(|&(name, action)| act(&mut life, name, action));
         READERS.iter().for_each(|&(name, action)| act(&mut life, name, action));

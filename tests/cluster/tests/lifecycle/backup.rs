@@ -19,6 +19,7 @@ pub struct Backup {
     /// offsets, and the committed offsets that a restore must give.
     topics: BTreeMap<&'static str, Topic>,
     table: Option<super::table::Entries>,
+    jobs: Vec<super::jobs::Job>,
     is_restored: bool,
     pub second: Option<Cluster>,
     /// The id in the first cluster of each topic that the second one has.
@@ -60,6 +61,7 @@ pub fn back_up(life: &mut Life) {
         saved.partitions.resize_with(topic.partitions.len(), Partition::default);
         saved.partitions.iter_mut().zip(&topic.partitions).for_each(|(saved, partition)| save(saved, partition));
     }
+    life.backup.jobs.clone_from(&life.jobs);
     (life.backup.table, life.backup.is_restored) = (life.table.clone(), false);
 }
 
@@ -114,6 +116,7 @@ pub fn restore(life: &mut Life) {
         }
     }
     backup.table.iter().for_each(|saved| super::table::assert_restored(second, saved));
+    super::jobs::assert_restored(second, &backup.jobs);
     backup.is_restored = true;
     for topic in Vec::from_iter(life.backup.topics.values().map(as_restored)) {
         let consume = self::second(life).dlog(["consume", topic.name]);

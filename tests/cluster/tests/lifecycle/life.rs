@@ -5,7 +5,7 @@ use super::encryption::Keys;
 use super::http::Cursors;
 use super::mirror::Standby;
 use super::model::{Partition, Row, Topic};
-use super::{logins, table, topics};
+use super::{jobs, logins, table, topics};
 use crate::tier::{self, Folder};
 use dlog_client::Login;
 use dlog_cluster_tests::{Cluster, Node, NodeOptions, Random, Verb, binary};
@@ -30,6 +30,8 @@ pub struct Life {
     pub topics: BTreeMap<&'static str, Topic>,
     /// `None` until the table is created.
     pub table: Option<table::Entries>,
+    /// Empty until their queue is created.
+    pub jobs: Vec<jobs::Job>,
     pub backup: Backup,
     pub standby: Option<Standby>,
     pub cursors: Cursors,
@@ -64,6 +66,7 @@ impl Life {
             login,
             topics: BTreeMap::new(),
             table: None,
+            jobs: Vec::new(),
             backup: Backup::default(),
             standby: None,
             cursors: Cursors::default(),
@@ -159,7 +162,8 @@ impl Life {
 
     pub fn wait_in_sync(&self) {
         let table = self.table.as_ref().map(|_| &table::NAME);
-        self.topics.keys().chain(table).for_each(|name| self.cluster().wait_in_sync(name));
+        let jobs = self.jobs.first().map(|_| &jobs::TOPIC);
+        self.topics.keys().chain(table).chain(jobs).for_each(|name| self.cluster().wait_in_sync(name));
     }
 
     /// Copies of the topics that must work now: with a node down, those with three replicas.

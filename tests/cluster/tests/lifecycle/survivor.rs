@@ -5,7 +5,7 @@ use super::backup::{self, save};
 use super::life::{Life, NODES};
 use super::model::{Partition, Topic};
 use super::nodes::replicas_of;
-use super::{producers, settings, transactions};
+use super::{jobs, producers, settings, transactions};
 use dlog_cluster_tests::wait;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -79,6 +79,11 @@ fn held_by(life: &Life, node: &str, mut topics: Vec<Topic>, open_in: Option<&str
             *summary.records.entry(topic.name.to_owned()).or_default() += saved.rows.len() as u64;
             *partition = saved;
         }
+    }
+    if !life.jobs.is_empty() {
+        summary.records.insert(jobs::TOPIC.to_owned(), life.jobs.len() as u64);
+        let place = (jobs::QUEUE.to_owned(), format!("{}/0", jobs::TOPIC));
+        summary.committed.insert(place, jobs::start(&life.jobs) as u64);
     }
     (topics, summary)
 }

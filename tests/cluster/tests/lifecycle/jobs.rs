@@ -1,0 +1,127 @@
+//! A queue that lasts for the whole life. It has ready, locked and delayed jobs at every kill, backup
+//! and upgrade.
+
+use super::life::Life;
+use dlog_cluster_tests::{Cluster, Verb, wait};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+pub const TOPIC: &str = "jobs";
+/// A queue that the user owns.
+pub const QUEUE: &str = "app.lasting";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum State {
+    Ready,
+    Locked,
+    Delayed,
+    Accepted,
+    Dead,
+}
+
+/// What a worker does with the jobs of a take, in turn, and the command for that.
+const OUTCOMES: [(State, Option<&str>); 5] = [
+    (State::Accepted, Some("accept")),
+    (State::Locked, None),
+    (State::Dead, Some("reject")),
+    (State::Ready, Some("release --delay 0s")),
+    (State::Delayed, Some("release --delay 1d")),
+];
+
+/// The model has the jobs in the order of their offsets.
+#[derive(Clone, Debug)]
+pub struct Job {
+    state: State,
+    deliveries: u64,
+    /// That of its last delivery.
+    receipt: String,
+}
+
+/// Releases the jobs that were locked since the last time, and takes all that are ready.
+pub fn work(life: &mut Life) {
+    if life.jobs.is_empty() {
+        life.start_all();
+        life.step(format!("topic create {TOPIC} --partitions 1 --replicas 3"));
+        life.step(format!("queue create {QUEUE} --topic {TOPIC} --lock 12h --deliveries 1000 --timeout 60s"));
+        life.cluster().wait_in_sync(TOPIC);
+    }
+    life.note(format!("work on {QUEUE}"));
+    for offset in offsets_in(&life.jobs, State::Locked) {
+        settle(life, offset, State::Ready, Some("release --delay 0s"));
+    }
+    produce(life, OUTCOMES.len());
+    let ready = offsets_in(&life.jobs, State::Ready);
+    let taken = take(|line| life.user(line), &ready);
+    for ((offset, job), &(state, verb)) in taken.into_iter().zip(OUTCOMES.iter().cycle()) {
+        assert_eq!(job.deliveries, life.jobs[offset].deliveries + 1, "the delivery count of job {offset}");
+        life.jobs[offset] = job;
+        settle(life, offset, state, verb);
+    }
+    produce(life, 2);
+}
+
+fn offsets_in(jobs: &[Job], state: State) -> Vec<usize> {
+    (0..jobs.len()).filter(|offset| jobs[*offset].state == state).collect()
+}
+
+fn produce(life: &mut Life, count: usize) {
+    let offsets = life.jobs.len()..life.jobs.len() + count;
+    life.jobs.resize(offsets.end, Job { state: State::Ready, deliveries: 0, receipt: String::new() });
+    let lines = String::from_iter(offsets.map(|offset| format!("job {offset}\n")));
+    life.user(&format!("produce {TOPIC} --timeout 60s")).stdin(lines).ok();
+}
+
+/// The command fails if the job's lock was lost.
+fn settle(life: &mut Life, offset: usize, state: State, verb: Option<&str>) {
+    if let Some(verb) = verb {
+        life.user(&format!("queue {verb} {QUEUE} {} --timeout 60s", life.jobs[offset].receipt)).ok();
+    }
+    life.jobs[offset].state = state;
+}
+
+/// Takes all ready jobs, which must be those at these offsets.
+fn take(dlog: impl Fn(&str) -> Verb, offsets: &[usize]) -> BTreeMap<usize, Job> {
+    let mut taken = BTreeMap::new();
+    wait::until_ok(&format!("a take gets the jobs {offsets:?}"), wait::LONG, || {
+        for line in dlog(&format!("queue take {QUEUE} -n 1000 --timeout 60s")).ok().json_lines() {
+            let offset = line["offset"].as_u64().expect("a number") as usize;
+            assert!(offsets.contains(&offset) && line["value"] == format!("job {offset}"), "{line} is not ready");
+            let receipt = line["receipt"].as_str().expect("a receipt").to_owned();
+            let job = Job { state: State::Locked, deliveries: line["delivery"].as_u64().expect("a number"), receipt };
+            assert!(taken.insert(offset, job).is_none(), "{line} is locked");
+        }
+        if taken.len() == offsets.len() { Ok(()) } else { Err(format!("{taken:?}")) }
+    });
+    taken
+}
+
+pub fn count(life: &mut Life) {
+    if life.jobs.is_empty() {
+        return;
+    }
+    let [ready, locked, delayed, dead] =
+        [State::Ready, State::Locked, State::Delayed, State::Dead].map(|state| offsets_in(&life.jobs, state).len());
+    let wanted = json!([ready, locked, delayed, dead, 0, 0]);
+    // The number of ready jobs is unknown during an election.
+    wait::until_ok(&format!("{QUEUE} counts {wanted}"), wait::LONG, || {
+        let found = life.user(&format!("queue describe {QUEUE} -o json --timeout 60s")).ok().json();
+        let counts = ["ready", "locked", "delayed", "dead", "dying", "lost"].map(|state| found[state].clone());
+        if Value::from_iter(counts) == wanted { Ok(()) } else { Err(found.to_string()) }
+    });
+}
+
+/// The queue's start offset: that of its first unfinished job.
+pub fn start(jobs: &[Job]) -> usize {
+    jobs.iter().take_while(|job| matches!(job.state, State::Accepted | State::Dead)).count()
+}
+
+/// A restored queue delivers every job from its start offset on. It is then deleted for the next restore.
+pub fn assert_restored(cluster: &Cluster, saved: &[Job]) {
+    if saved.is_empty() {
+        return;
+    }
+    let dlog = |line: &str| cluster.dlog(line.split(' '));
+    let taken = take(dlog, &Vec::from_iter(start(saved)..saved.len()));
+    dlog(&format!("queue accept {QUEUE}")).args(taken.values().map(|job| &job.receipt)).ok();
+    dlog(&format!("queue delete {QUEUE} --yes")).ok();
+}
