@@ -4,6 +4,7 @@
 CARGO ?= cargo
 CRATE ?=
 TEST ?=
+TIMES ?= 10
 SEED ?= 1
 SHAPE ?=
 SIM ?=
@@ -43,7 +44,7 @@ endif
 WITH_OPTIMISED = DLOG_BIN=$$(realpath "$(TARGET)/$(PROFILE)/dlog")
 
 .DEFAULT_GOAL := help
-.PHONY: demo test test-all build check lint lint-sources dist notices package bench docs interop kafka console compose helm crates
+.PHONY: demo test test-all build check stress lint dist notices package bench docs interop kafka integrations console compose helm crates
 .PHONY: sql sql-dist sql-test bench-sql
 .PHONY: optimised release-check simulator state-store install-test fresh-machine slow full chaos soak lifecycle tiering sim sim-many mutants fuzz fuzz-corpus
 .PHONY: sql-judge bench-storage bench-compaction bench-transactions bench-groups bench-mirror bench-kv bench-queues bench-schemas histories bench-features console-load setup map help help-all
@@ -57,7 +58,7 @@ test: build ## run the quick tests, also with real nodes that are killed
 	@scripts/test.sh
 
 test-all: build ## run make test, and then SQL, other clients, the manual and the other tests
-	@scripts/test-all.sh
+	@scripts/stages.sh quick unit cluster clients sql
 
 build: setup ## build the binary for development, target/debug/dlog
 	$(BUILD) --bin dlog
@@ -69,16 +70,11 @@ sql: ## build the program behind `dlog sql`, target/debug/dlog-sql
 check: setup ## check an edit quickly; one crate with CRATE=dlog-node [TEST=word]
 	@scripts/check.sh $(CRATE) $(if $(CRATE),$(TEST))
 
-lint: lint-sources ## check formatting, clippy, documentation, dependencies and licences
-	@scripts/deny.sh
+stress: build ## repeat cluster tests beside busy cores, with pauses of nodes (TEST=word TIMES=10)
+	@scripts/stress.sh $(TIMES) $(TEST)
 
-lint-sources: setup
-	$(CARGO) fmt --all --check
-	$(CARGO) clippy --workspace --all-targets --locked -- -D warnings
-	RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" \
-		$(CARGO) doc --workspace --no-deps --document-private-items --locked
-	scripts/sql.sh lint
-	@scripts/lint-python.sh
+lint: ## check formatting, house rules, dependencies, licences, clippy and documentation
+	@scripts/lint.sh
 
 dist: notices ## build the optimised binary, target/dist/dlog (about 15 minutes)
 	@scripts/setup.sh --tools
@@ -100,7 +96,7 @@ package: build dist sql-dist ## build a .deb and a tarball in target/package
 	$(BUILD) --example man
 	@scripts/package.sh
 
-release-check: build sql ## test what CI leaves out: load, packages, Helm, crates, state store, mutants (needs root)
+release-check: build sql ## test what CI leaves out: load, old releases, packages, Helm, crates, state store, mutants (needs root)
 	$(BUILD) --example man
 	@scripts/release-check.sh
 
@@ -129,6 +125,10 @@ sql-test: build sql ## test SQL with DuckDB, psql, psycopg and pyarrow (DLOG_FLI
 
 kafka: build ## run the long Kafka tests with Java clients (downloads them)
 	@scripts/kafka.sh
+
+integrations: build ## test with syslog-ng and Karapace (needs both, nginx and DLOG_KARAPACE)
+	@scripts/interop.sh long_syslog.py
+	@scripts/interop.sh long_karapace.py
 
 console: build ## test the web console in a browser, and validate openapi.json
 	@scripts/interop.sh --console
@@ -162,7 +162,7 @@ slow: build sql ## run the slow cluster tests: load, faults and upgrades
 	@scripts/rust-tests.sh release
 
 full: build sql ## run all Rust tests in their long form
-	@DLOG_TEST_FULL=1 scripts/released.sh --all
+	@scripts/released.sh --all
 	DLOG_TEST_FULL=1 $(CARGO) test --workspace --locked -- $(addprefix --skip ,$(OPTIMISED_TESTS) long::)
 	$(CARGO) build --locked --release -p dlog-server --bin dlog
 	DLOG_TEST_FULL=1 DLOG_BIN=$$(realpath "$(TARGET)/release/dlog") \

@@ -5,7 +5,7 @@
 #   scripts/sql.sh build    unoptimised, and copied beside target/debug/dlog
 #   scripts/sql.sh dist     optimised, and copied beside target/dist/dlog
 #   scripts/sql.sh test     its unit tests
-#   scripts/sql.sh lint     rustfmt and clippy
+#   scripts/sql.sh lint     clippy
 #   scripts/sql.sh clean    removes the unoptimised builds of dlog's crates, and keeps DataFusion
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -35,7 +35,6 @@ dist)
     ;;
 test) cargo test "${of_sql[@]}" ;;
 lint)
-    cargo fmt --manifest-path sql/Cargo.toml --check
     # `cargo clippy` would first check all of DataFusion. This way uses what `build` has compiled.
     RUSTC_WORKSPACE_WRAPPER=clippy-driver cargo rustc "${of_sql[@]}" --bin dlog-sql --profile test -- -D warnings
     ;;

@@ -16,9 +16,14 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
-  ci:
+  stage:
+    name: ${{ matrix.stage }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 240
+    timeout-minutes: 120
+    strategy:
+      fail-fast: false
+      matrix:
+        stage: [lint, quick, unit, cluster, clients, sql, slow]
     steps:
       - uses: actions/checkout@v5
         with:
@@ -26,19 +31,23 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
 
-      - name: Run the tests and lints
+      - uses: actions/cache@v4
+        with:
+          path: ${{ runner.temp }}/cache
+          key: ci-${{ matrix.stage }}-${{ hashFiles('Cargo.*', 'sql/Cargo.*', 'scripts/*', 'tests/interop/requirements*') }}
+          restore-keys: ci-${{ matrix.stage }}-
+
+      - name: Run the stage
         uses: ./.github/actions/debian
         with:
-          run: bash .ci/run
-
-      - name: Collect the logs of the steps
-        if: failure()
-        run: |
-          sudo cp -r "$RUNNER_TEMP/cache/dlog-ci/tree/target/steps" "$RUNNER_TEMP/steps"
-          sudo chown -R "$USER" "$RUNNER_TEMP/steps"
+          # The cache keeps dependencies, tools and the last release. dlog's own builds would exceed its size.
+          run: |
+            bash .ci/run ${{ matrix.stage }}
+            /cache/dlog-ci/tree/scripts/prune.sh --always
+            rm -rf /cache/dlog/engine /cache/dlog-ci/tree/.git /cache/dlog-ci/tree/target/debug/dlog-sql
 
       - uses: actions/upload-artifact@v4
         if: failure()
         with:
-          name: steps
-          path: ${{ runner.temp }}/steps
+          name: steps-${{ matrix.stage }}
+          path: ${{ runner.temp }}/cache/dlog-ci/tree/target/steps

@@ -1,4 +1,4 @@
-# Publishes the tarball, the .deb and the image when a tag such as v0.5.0 is pushed, and its commit passes all tests.
+# Publishes the tarball, the .deb and the image when a tag such as v0.6.0 is pushed, and its commit passes all tests.
 # This workflow has not run yet. Its steps use the same scripts as `make package` and the compose test.
 name: Release
 
@@ -13,20 +13,11 @@ jobs:
   ci:
     uses: ./.github/workflows/ci.yml
 
-  check:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 120
-    steps:
-      - uses: actions/checkout@v5
-        with:
-          persist-credentials: false
-      - name: Run the checks that CI leaves out
-        uses: ./.github/actions/debian
-        with:
-          run: make release-check
+  long:
+    uses: ./.github/workflows/long.yml
 
   publish:
-    needs: [ci, check]
+    needs: [ci, long]
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     permissions:

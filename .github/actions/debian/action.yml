@@ -17,8 +17,9 @@ runs:
         COMMAND: ${{ inputs.run }}
       run: |
         version=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
-        trap 'sudo chown -R "$USER" .' EXIT
+        trap 'sudo chown -R "$USER" . "$RUNNER_TEMP/cache"' EXIT
         docker run --rm --init --privileged --volume "$PWD:/src" --workdir /src \
           --volume "$(type -P micromamba):/usr/local/bin/micromamba:ro" \
+          --volume "$RUNNER_TEMP/cache/registry:/usr/local/cargo/registry" \
           --volume "$RUNNER_TEMP/cache:/cache" --env XDG_CACHE_HOME=/cache "rust:$version-bookworm" \
-          sh -ec "rustup component add clippy rustfmt; git config --global safe.directory /src; $COMMAND"
+          sh -ec "rustup component add clippy rustfmt; git config --global safe.directory '*'; $COMMAND"

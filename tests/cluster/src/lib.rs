@@ -40,6 +40,7 @@ pub mod realtime;
 pub mod s3;
 pub mod scrape;
 pub mod socket;
+mod stalls;
 pub mod trace;
 pub mod turn;
 pub mod usage;

@@ -1,6 +1,7 @@
 //! [`Node`]: one `dlog serve` process.
 
 use crate::process::Process;
+use crate::stalls::Stalls;
 use crate::{binary, ports, usage, verb, wait};
 use rustix::process::Signal;
 use std::path::{Path, PathBuf};
@@ -89,6 +90,7 @@ pub struct Node {
     stderr: PathBuf,
     process: Option<Process>,
     paused: bool,
+    stalls: Option<Stalls>,
 }
 
 impl Node {
@@ -96,7 +98,7 @@ impl Node {
     pub fn new(options: NodeOptions) -> Node {
         let mut stderr = options.data_dir.clone().into_os_string();
         stderr.push(".stderr");
-        Node { options, stderr: stderr.into(), process: None, paused: false }
+        Node { options, stderr: stderr.into(), process: None, paused: false, stalls: None }
     }
 
     /// How it is started.
@@ -134,6 +136,7 @@ impl Node {
         command.args(self.options.args()).env("RUST_BACKTRACE", "1").envs(self.options.env.iter().cloned());
         self.process = Some(Process::start(&mut command, &self.stderr));
         self.paused = false;
+        self.stalls = Stalls::of(self.process().pid());
     }
 
     /// The running process.
@@ -201,6 +204,8 @@ impl Node {
     /// `kill -STOP`.
     #[track_caller]
     pub fn pause(&mut self) {
+        // The end of a stall would resume the node.
+        self.stalls = None;
         self.process().signal(Signal::STOP);
         // On a busy machine its threads stop one by one, and a request that comes meanwhile is
         // still served.
@@ -216,6 +221,7 @@ impl Node {
     pub fn resume(&mut self) {
         self.process().signal(Signal::CONT);
         self.paused = false;
+        self.stalls = Stalls::of(self.process().pid());
     }
 
     /// Standard error of all its starts.

@@ -10,5 +10,6 @@ pub mod mutants;
 pub mod named_files;
 pub mod paths;
 pub mod purity;
+pub mod runners;
 pub mod sizes;
 pub mod words;

@@ -3,7 +3,7 @@
 use dlog_tidy::assert_none;
 use dlog_tidy::rules::sizes::Ratchet;
 use dlog_tidy::rules::{
-    arrows, attributes, docs, features, folders, markdown, mutants, named_files, paths, purity, sizes, words,
+    arrows, attributes, docs, features, folders, markdown, mutants, named_files, paths, purity, runners, sizes, words,
 };
 use dlog_tidy::tree::Tree;
 
@@ -95,4 +95,9 @@ fn files_that_documents_name_are_there() {
     let tree = Tree::load();
     let documents: Vec<_> = tree.ending(".md").into_iter().filter(|file| file.path != "CHANGELOG.md").collect();
     assert_none("named files", &named_files::check(&documents, &tree.paths));
+}
+
+#[test]
+fn every_test_in_python_is_run() {
+    assert_none("runners", &runners::check(&Tree::load().files));
 }

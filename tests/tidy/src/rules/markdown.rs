@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 /// A longer page covers more than one subject, and should be split.
 const PAGE_BYTES_MAX: usize = 20_000;
-/// The width of prose and of table rows.
+/// The width of prose.
 const PROSE_COLUMNS_MAX: usize = 100;
 /// Code blocks may quote source files, which have this width.
 const CODE_COLUMNS_MAX: usize = 120;
@@ -75,7 +75,8 @@ pub fn check_user_pages(files: &[&TextFile]) -> Vec<Violation> {
             let (columns, limit) = match language {
                 Some("text") => continue,
                 Some(_) => (line.chars().count(), CODE_COLUMNS_MAX),
-                None if line.starts_with('|') => (without_link_targets(line).chars().count(), PROSE_COLUMNS_MAX),
+                // A table's row can't be wrapped.
+                None if line.starts_with('|') => continue,
                 None => (line.chars().count(), PROSE_COLUMNS_MAX),
             };
             if columns > limit {
@@ -213,9 +214,9 @@ mod tests {
     #[test]
     fn each_kind_of_line_has_its_width() {
         let [w96, w100, w120] = [96, 100, 120].map(|columns| "…".repeat(columns));
-        let good = format!("{w100}\n|[{w96}](b.md)|\n```sh\n{w120}\n```\n```text\n{w120}a\n```\n");
+        let good = format!("{w100}\n|{w120}|\n```sh\n{w120}\n```\n```text\n{w120}a\n```\n");
         assert_eq!(check_user_pages(&[&file(&good)]), []);
-        let bad = format!("{w100}a\n|[{w96}](b.md)a|\n[{w96}](b.md)\n```sh\n{w120}a\n```\n");
-        assert_eq!(lines(&check_user_pages(&[&file(&bad)])), [1, 2, 3, 5]);
+        let bad = format!("{w100}a\n[{w96}](b.md)\n```sh\n{w120}a\n```\n");
+        assert_eq!(lines(&check_user_pages(&[&file(&bad)])), [1, 2, 4]);
     }
 }

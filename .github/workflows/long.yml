@@ -1,0 +1,81 @@
+# The checks that take too long for every change. They run twice a week, and a release needs them.
+# This workflow has not run yet.
+name: Long checks
+
+on:
+  schedule:
+    - cron: "17 1 * * 1,4"
+  workflow_dispatch:
+  workflow_call:
+
+permissions:
+  contents: read
+
+jobs:
+  check:
+    name: ${{ matrix.target }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    strategy:
+      fail-fast: false
+      matrix:
+        # `apt` and `conda` name the packages that a target needs and doesn't install itself.
+        include:
+          - target: release-check
+          - target: kafka
+            conda: go nodejs
+          - target: histories
+            conda: go
+          - target: sql-judge
+            apt: postgresql
+            conda: nodejs
+          - target: integrations
+            apt: syslog-ng-core syslog-ng-mod-http
+            conda: go
+            # No package index has Karapace.
+            before: |
+              micromamba create -y -q -p /opt/karapace -c conda-forge python=3.12 pip
+              export DLOG_KARAPACE=/opt/karapace/bin/python
+              $DLOG_KARAPACE -m pip install git+https://github.com/Aiven-Open/karapace@6.2.0
+          - target: sim-many
+            # Each run has other seeds.
+            with: N=10000 SEED=${{ github.run_id }}0000
+          - target: fuzz
+            with: DLOG_FUZZ_SEED=${{ github.run_id }}
+          - target: lifecycle
+          - target: mutants
+          # This includes the tests of `make slow` and `make chaos`.
+          - target: full
+          - target: soak
+          - target: tiering
+            conda: nodejs
+          - target: install-test
+          - target: fresh-machine
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # Some tests build releases from their commits.
+          fetch-depth: 0
+          persist-credentials: false
+
+      - name: Run the check
+        uses: ./.github/actions/debian
+        with:
+          run: |
+            scripts/setup.sh --ci
+            DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends ${{ matrix.apt }}
+            micromamba create -y -q -p /opt/tools -c conda-forge ${{ matrix.conda }}
+            export PATH="$PATH:/opt/tools/bin"
+            ${{ matrix.before }}
+            make ${{ matrix.target }} ${{ matrix.with }}
+
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: logs-${{ matrix.target }}
+          if-no-files-found: ignore
+          path: |
+            target/steps
+            target/kafka/*.log
+            target/history.jsonl
+            target/debug/cluster-tests/**/*.stderr
