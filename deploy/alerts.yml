@@ -195,6 +195,14 @@ groups:
           summary: "{{ $value }} records of {{ $labels.topic }} were deleted before consumer group {{ $labels.group }} read them"
           runbook: docs/operating/runbook-clients.md#a-consumer-group-is-stuck
 
+      - alert: DlogQueueLostJobs
+        expr: delta((max by (queue) (dlog_queue_jobs{state="lost"}))[1h:1m]) > 0
+        labels:
+          severity: ticket
+        annotations:
+          summary: "Jobs of queue {{ $labels.queue }} were deleted before they were finished"
+          runbook: docs/operating/runbook-clients.md#a-queue-loses-or-holds-jobs
+
       - alert: DlogMirrorStale
         expr: max by (topic) (dlog_mirror_age_seconds) > 300
         labels:

@@ -1,7 +1,7 @@
 //! The alerts and the dashboard in `deploy/` use only metrics, labels and values that a node
 //! exports, and link to sections that the manual has.
 
-use dlog_cluster_tests::{Turn, scrape, skip};
+use dlog_cluster_tests::{Turn, scrape, skip, wait};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -111,11 +111,15 @@ fn speak_of_what_a_node_tells() {
     cluster.create_topic("copied", 1, &["--config", "mirror.source=elsewhere/AAAAAAAAAAAAAAAAAAAAAA"]);
     // A node tells of the groups that it coordinates; a list has their lags measured at once.
     cluster.dlog(["group", "seek", "readers", "--topic", "measured", "--to", "earliest"]).ok();
+    cluster.dlog(["queue", "create", "jobs", "--topic", "measured"]).ok();
     cluster.dlog(["group", "list"]).ok();
     let mut page = Page(BTreeMap::new());
-    for node in &cluster.nodes {
-        page.0.extend(Page::parse(&scrape::get(node.options().ops, "/metrics", "*/*").expect("a page").body).0);
-    }
+    wait::until("a node counts the queue's jobs", wait::LONG, || {
+        for node in &cluster.nodes {
+            page.0.extend(Page::parse(&scrape::get(node.options().ops, "/metrics", "*/*").expect("a page").body).0);
+        }
+        page.0.contains_key("dlog_queue_jobs").then_some(())
+    });
     assert_eq!(page.problems("dlog_nonsense > 0").len(), 1, "the check finds something");
     assert_eq!(page.problems("dlog_errors_total{code=\"nonsense\"}").len(), 1);
     assert_eq!(page.problems("sum by (nonsense) (dlog_ready{nonsense=\"1\"})").len(), 2);
