@@ -140,7 +140,8 @@ def main(parts):
             asyncio.run(settle(cluster, members))
             stack.close()
         if "leave" in parts:
-            stack.callback((cluster := Nodes(3, lambda _: QUICK)).stop)
+            # Both systems have their default, a heartbeat every 5 s.
+            stack.callback((cluster := Nodes(3)).stop)
             leave("dlog", cluster.servers)
             stack.close()
             leave("Kafka", start_kafka(Path(stack.enter_context(tempfile.TemporaryDirectory())), stack))

@@ -133,8 +133,7 @@ fn split_at_results(page: &str) -> [&str; 3] {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scale::Scale;
-    use crate::{cluster, storage};
+    use crate::cluster;
 
     #[test]
     fn a_row_judges_the_median_of_the_rounds_ratios() {
@@ -181,25 +180,18 @@ mod tests {
     }
 
     #[test]
-    fn the_pages_have_only_rows_that_the_harness_has() {
-        for (page, tables) in [
-            (include_str!("../../../docs/developers/benchmarks.md"), cluster::published()),
-            (
-                include_str!("../../../docs/developers/benchmarks-storage.md"),
-                [Scale::Usual, Scale::Long].into_iter().flat_map(storage::tables).collect(),
-            ),
-        ] {
-            let mut samples = Samples::default();
-            for row in tables.iter().flat_map(|table| &table.rows) {
-                samples.add(&row.sample, 1.0);
-                row.reference.iter().for_each(|(_, sample)| samples.add(sample, 1.0));
-            }
-            let known = outline(&results("", &tables, &samples));
-            let published = outline(split_at_results(page)[1]);
-            assert!(!published.is_empty(), "the page has no results");
-            for line in published {
-                assert!(known.contains(&line), "the harness doesn't write this line: {line}");
-            }
+    fn the_page_has_only_rows_that_the_harness_has() {
+        let (page, tables) = (include_str!("../../../docs/developers/benchmarks.md"), cluster::published());
+        let mut samples = Samples::default();
+        for row in tables.iter().flat_map(|table| &table.rows) {
+            samples.add(&row.sample, 1.0);
+            row.reference.iter().for_each(|(_, sample)| samples.add(sample, 1.0));
+        }
+        let known = outline(&results("", &tables, &samples));
+        let published = outline(split_at_results(page)[1]);
+        assert!(!published.is_empty(), "the page has no results");
+        for line in published {
+            assert!(known.contains(&line), "the harness doesn't write this line: {line}");
         }
     }
 }

@@ -34,7 +34,7 @@ pub fn published() -> Vec<Table> {
             title: "Growth",
             rows: some(growth(), &["partitions, peak", "partitions, an idle", "partitions, from", "GB, from"]),
         },
-        Table { title: "With TLS", rows: some(pair("tls", "plain", "plain text"), &["Latency of one", "Bulk writes"]) },
+        Table { title: "With TLS", rows: some(pair("tls", "plain", "plain text"), &["Latency of one"]) },
     ]
 }
 
