@@ -156,12 +156,14 @@ fresh-machine: ## run make demo and make test in a minimal Debian (needs root)
 ##@ Long tests with real nodes
 
 slow: build sql ## run the slow cluster tests: load, faults and upgrades
+	@scripts/setup.sh --clients
 	@scripts/released.sh --all
 	@scripts/rust-tests.sh build
 	@scripts/rust-tests.sh slow
 	@scripts/rust-tests.sh release
 
 full: build sql ## run all Rust tests in their long form
+	@scripts/setup.sh --clients
 	@scripts/released.sh --all
 	DLOG_TEST_FULL=1 $(CARGO) test --workspace --locked -- $(addprefix --skip ,$(OPTIMISED_TESTS) long::)
 	$(CARGO) build --locked --release -p dlog-server --bin dlog

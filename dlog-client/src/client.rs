@@ -92,7 +92,17 @@ impl Client {
     ///
     /// # Errors
     /// `invalid_argument` if neither the options nor the login have a server.
-    pub fn lazy(mut options: ClientOptions, login: Option<Login>) -> Result<Client, Error> {
+    pub fn lazy(options: ClientOptions, login: Option<Login>) -> Result<Client, Error> {
+        Client::routed(options, login, None)
+    }
+
+    /// As [`Client::lazy`], for a client that reaches the nodes at other addresses than they advertise.
+    #[doc(hidden)]
+    pub fn routed(
+        mut options: ClientOptions,
+        login: Option<Login>,
+        router: Option<crate::Router>,
+    ) -> Result<Client, Error> {
         if options.servers.is_empty() {
             options.servers.extend(login.iter().flat_map(Login::servers).cloned());
         }
@@ -100,7 +110,7 @@ impl Client {
             return Err(Error::rejected(ErrorCode::InvalidArgument, "no server is given; give host:port of any node"));
         }
         let (tls, token) = login.map(|login| (login.tls, login.token)).unzip();
-        let connections = Arc::new(Connections::new(&options, tls));
+        let connections = Arc::new(Connections::new(&options, tls, router));
         Ok(Client::over(connections, options, token.flatten().map(Bearer::Token).map(Tokens::fixed)))
     }
 

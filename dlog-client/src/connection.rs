@@ -4,6 +4,7 @@
 use crate::deadline::Deadline;
 use crate::error::Error;
 use crate::options::ClientOptions;
+use crate::router::Router;
 use crate::stream_permits::{self, StreamPermit, StreamPermits};
 use dlog_core::limits::{GRPC_CONNECTION_WINDOW_BYTES, GRPC_FRAME_BYTES, GRPC_STREAM_WINDOW_BYTES};
 use dlog_core::{ErrorCode, ErrorDetail, Stage};
@@ -46,6 +47,7 @@ pub(crate) struct Connection {
 pub(crate) struct Connections {
     /// The TLS settings of all connections; `None` without encryption.
     tls: Option<TlsClient>,
+    router: Option<Router>,
     connect_timeout: Duration,
     keep_alive: Duration,
     numbers: AtomicU64,
@@ -63,9 +65,10 @@ struct Slot {
 }
 
 impl Connections {
-    pub(crate) fn new(options: &ClientOptions, tls: Option<TlsClient>) -> Connections {
+    pub(crate) fn new(options: &ClientOptions, tls: Option<TlsClient>, router: Option<Router>) -> Connections {
         Connections {
             tls,
+            router,
             connect_timeout: options.connect_timeout,
             keep_alive: options.keep_alive,
             numbers: AtomicU64::new(1),
@@ -169,7 +172,10 @@ impl Connections {
     }
 
     async fn open(&self, target: &Target, within: Duration) -> Result<Channel, Error> {
-        let address = &target.address;
+        let (mut address, until) = (target.address.clone(), Deadline::after(within));
+        if let Some(router) = &self.router {
+            address = until.bound(router.find(&address)).await.unwrap_or(address);
+        }
         if address.is_empty() {
             // The caller made no mistake: the cluster metadata has no address yet for a node that
             // was admitted but hasn't registered.
@@ -193,11 +199,13 @@ impl Connections {
             let message = format!("no connection to {address}: {reason}");
             Error::new(ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Connection, message))
         };
-        match tokio::time::timeout(within, tls::connect(&endpoint, self.tls.as_ref())).await {
+        match tokio::time::timeout(until.remaining(within), tls::connect(&endpoint, self.tls.as_ref())).await {
             Ok(Ok(channel)) => Ok(channel),
             Ok(Err(error)) => Err(failed(innermost(&error))),
             // A slow lookup goes on, so that a later attempt has its result.
-            Err(_) => Err(failed(names::trouble_of(address).unwrap_or_else(|| format!("no answer within {within:?}")))),
+            Err(_) => {
+                Err(failed(names::trouble_of(&address).unwrap_or_else(|| format!("no answer within {within:?}"))))
+            }
         }
     }
 }

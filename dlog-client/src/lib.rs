@@ -70,6 +70,7 @@ pub mod partitioner;
 mod producer;
 pub mod queue;
 mod retry;
+mod router;
 mod security;
 mod selection;
 mod shared;
@@ -119,6 +120,8 @@ pub use offsets::OffsetsQuery;
 pub use options::ClientOptions;
 pub use producer::transactional::{Sent, Transaction, TransactionOptions, TransactionalProducer};
 pub use producer::{Delivered, Deliveries, Delivery, Producer, ProducerOptions, Undelivered};
+#[doc(hidden)]
+pub use router::Router;
 pub use security::Security;
 pub use shared::{Event, SharedConsumer, SharedOptions, TopicPartition};
 

@@ -7,6 +7,7 @@ pub mod append;
 pub mod cluster;
 pub mod copy;
 pub mod diagnostics;
+pub mod direct_routes;
 pub mod groups;
 pub mod ids;
 pub mod kv;

@@ -192,10 +192,17 @@ impl Node {
         &self.context
     }
 
-    /// Waits until the node accepts writes: the metadata group has a leader and has registered it.
-    /// Returns `false` if that can no longer happen.
+    /// Waits until the node accepts writes: the metadata group has a leader and has registered it, and
+    /// it is not alone by mistake. Returns `false` if that can no longer happen.
     pub async fn ready(&self) -> bool {
-        self.registered.clone().wait_for(|registered| *registered).await.is_ok()
+        if self.registered.clone().wait_for(|registered| *registered).await.is_err() {
+            return false;
+        }
+        let (config, mut catalogue) = (&self.context.config, self.context.catalogue.clone());
+        if let Err(error) = config.single_node_rule(self.context.catalogue().nodes().len()) {
+            tracing::warn!("the node is not ready, and refuses all records: {}", error.message);
+        }
+        catalogue.wait_for(|catalogue| config.single_node_rule(catalogue.nodes().len()).is_ok()).await.is_ok()
     }
 
     /// Waits until a peer permanently refuses this start, and returns the reason. The directory has
@@ -280,6 +287,13 @@ fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 19] {
         tokio::spawn(indexing::run(Arc::clone(context))),
         tokio::spawn(tiering::run(Arc::clone(context))),
     ]
+}
+
+/// Whether a node has ever started on this data directory.
+pub fn has_identity(data_dir: &std::path::Path) -> bool {
+    // A damaged identity counts too.
+    data_dir.is_dir()
+        && OsDisk::new(data_dir).is_ok_and(|disk| !matches!(dlog_storage::identity::load(&disk, ""), Ok(None)))
 }
 
 /// Creates and locks the data directory.

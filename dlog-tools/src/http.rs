@@ -90,6 +90,8 @@ type Level = Box<dyn Fn() -> u32 + Send + Sync>;
 pub struct Host {
     /// Where the gateway's clients reach it.
     pub address: String,
+    /// Where they reach the nodes, whatever those advertise.
+    pub router: dlog_client::Router,
     /// The addresses under which browsers know it.
     pub advertised: Vec<String>,
     pub cluster: ClusterId,
@@ -132,10 +134,11 @@ pub struct Gateway {
 impl Gateway {
     /// Creates the gateway of a running node.
     pub fn of_node(host: Host, HttpConfig { mode, origins, registry }: &HttpConfig) -> Gateway {
-        let Host { address, advertised, cluster, cluster_name, level, memory, closing } = host;
+        let Host { address, router, advertised, cluster, cluster_name, level, memory, closing } = host;
         let mut options = ClientOptions::new([address]).with_timeout(TIMEOUT);
         options.cluster_id = Some(cluster);
-        let callers = Callers::new(Client::lazy(options.clone(), None).expect("it has a server"), Some(options));
+        let own = Client::routed(options.clone(), None, Some(router.clone())).expect("it has a server");
+        let callers = Callers::new(own, Some((options, router)));
         let guard = Guard::new(origins, &Vec::from_iter(advertised.iter().map(String::as_str)));
         let gateway = Gateway::new(callers, Cookie::of_cluster(cluster), cluster_name, registry.clone());
         Gateway { mode: *mode, guard, level, closing, memory, ..gateway }

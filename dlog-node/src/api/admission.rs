@@ -3,7 +3,6 @@
 
 mod lanes;
 
-use crate::base::config::NodeConfig;
 use bytes::Bytes;
 use dlog_core::TimestampMs;
 use dlog_core::batch::{self, BatchError, BatchHeader, BatchLimits, TimestampType};
@@ -93,29 +92,10 @@ fn with_greatest(header: &BatchHeader, batch: Bytes, greatest: TimestampMs) -> B
     if greatest == header.max_timestamp { batch } else { batch::stamp_max_timestamp(&batch, greatest) }
 }
 
-/// A single node that others can reach accepts records only with `--single`. It may have been
-/// started without its `--initial-cluster` by mistake, and would then keep only one copy. `nodes`
-/// is the number of nodes in the catalogue, since a member of a larger cluster may be restarted
-/// without its `--initial-cluster`.
-///
-/// # Errors
-/// `single_not_allowed`.
-pub fn single_node_rule(config: &NodeConfig, nodes: usize) -> Result<(), ErrorDetail> {
-    if config.single || !config.beyond_loopback() || nodes > 1 {
-        return Ok(());
-    }
-    Err(ErrorDetail::rejected(
-        ErrorCode::SingleNotAllowed,
-        Stage::Admission,
-        "this node is a single-node cluster: each record would have one copy; form a cluster with --initial-cluster, \
-         or start it with --single if one copy is enough",
-    ))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::config::ClientListener;
+    use crate::base::config::{ClientListener, NodeConfig};
     use crate::testing::catalogue;
     use dlog_core::{BatchBuilder, Codec, ProducerId, Record, TimestampMs};
     use std::time::Duration;
@@ -215,10 +195,10 @@ mod tests {
             NodeConfig { clients, single, ..crate::testing::config("d".as_ref()) }
         };
         let open = "0.0.0.0:7411";
-        let error = single_node_rule(&config(open, false), 1).expect_err("refused");
+        let error = config(open, false).single_node_rule(1).expect_err("refused");
         assert_eq!(error.code, ErrorCode::SingleNotAllowed);
-        assert!(single_node_rule(&config(open, true), 1).is_ok());
-        assert!(single_node_rule(&config("127.0.0.1:7411", false), 1).is_ok());
-        assert!(single_node_rule(&config(open, false), 3).is_ok());
+        assert!(config(open, true).single_node_rule(1).is_ok());
+        assert!(config("127.0.0.1:7411", false).single_node_rule(1).is_ok());
+        assert!(config(open, false).single_node_rule(3).is_ok());
     }
 }

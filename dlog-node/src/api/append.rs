@@ -205,7 +205,7 @@ pub(super) fn check_leader(context: &NodeContext, catalogue: &Catalogue, log: Lo
     if context.is_stopping() {
         return Err(transferring_leadership(context, log));
     }
-    admission::single_node_rule(&context.config, catalogue.nodes().len())?;
+    context.config.single_node_rule(catalogue.nodes().len())?;
     context.leading_replica(log).map(drop)
 }
 

@@ -29,6 +29,8 @@ pub struct Certificates {
     pub users_ca: Option<Vec<u8>>,
     /// The node's certificate chain.
     pub chain: Chain,
+    /// That of `web.crt`, which clients get for other names.
+    web: Option<Chain>,
     /// When the node's certificate expires, or its CA if that is sooner.
     pub until: Timestamp,
     pub dir: PathBuf,
@@ -45,6 +47,11 @@ impl Certificates {
     pub fn read(dir: &Path, node: &str) -> anyhow::Result<Certificates> {
         const NEXT: &str = "correct the files in that directory, or create new ones: dlog cert new --help";
         Files::read(dir).and_then(|files| files.check(dir, node)).map_err(|error| anyhow!("{error:#}\nnext: {NEXT}"))
+    }
+
+    /// Whether a client that connects to this host gets a certificate for it.
+    pub fn covers(&self, host: &str) -> bool {
+        self.chain.covers(host) || self.web.as_ref().is_some_and(|web| web.covers(host))
     }
 
     /// Reads the folder again; `None` if it hasn't changed.
@@ -131,6 +138,7 @@ impl Files {
             ca: text,
             users_ca: users_ca.clone(),
             chain,
+            web: web.as_ref().map(|[certificate, _]| Chain::from_pem(certificate)).transpose()?,
             dir: dir.to_owned(),
             digest: self.digest(),
         })

@@ -4,9 +4,9 @@ use crate::base::certificates::Certificates;
 use crate::base::handles::Handles;
 use crate::base::listen_on::ListenOn;
 use anyhow::{bail, ensure};
-use dlog_core::limits;
 use dlog_core::text::check_name;
 use dlog_core::units::show_bytes;
+use dlog_core::{ErrorCode, ErrorDetail, Stage, limits};
 use dlog_groups::transactions::IDLE_KEPT;
 use dlog_protocol::tls::TlsClient;
 use dlog_storage::StallBounds;
@@ -229,6 +229,23 @@ impl NodeConfig {
     /// How connections to other nodes are encrypted; `None`: they are plain.
     pub fn tls_to_peers(&self) -> Option<TlsClient> {
         self.certificates.as_ref().map(|certificates| certificates.connect.clone())
+    }
+
+    /// A cluster of one node that other machines can reach takes records only if it was asked for. The
+    /// node may have been started without its `--initial-cluster`.
+    ///
+    /// # Errors
+    /// `single_not_allowed`.
+    pub fn single_node_rule(&self, nodes: usize) -> Result<(), ErrorDetail> {
+        if nodes > 1 || self.single || self.initial_cluster.len() == 1 || !self.beyond_loopback() {
+            return Ok(());
+        }
+        Err(ErrorDetail::rejected(
+            ErrorCode::SingleNotAllowed,
+            Stage::Admission,
+            "this node is a single-node cluster: each record would have one copy; let other nodes --join it, or start \
+             it with --single if one copy is enough",
+        ))
     }
 
     /// Whether any client listener can be reached from another machine.

@@ -3,33 +3,56 @@
 //! `localhost` is `::1` and `127.0.0.1` on most machines, and a client may try only one of them.
 
 use anyhow::{Context, bail};
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 use std::{fmt, io};
 use tokio::net::TcpListener;
 
 /// With port 0, how often to retry if the port that the system chose is in use on another address.
 const FREE_PORT_TRIES: usize = 16;
 
+/// The host of `HOST:PORT`, without the brackets of an IPv6 address.
+pub fn host_of(address: &str) -> &str {
+    address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']'])
+}
+
+/// Whether a host means the machine that uses it, on every machine.
+pub fn is_local(host: &str) -> bool {
+    match host.parse::<IpAddr>() {
+        Ok(ip) => ip.is_loopback() || ip.is_unspecified(),
+        Err(_) => host.split(['.', '-']).any(|label| label.eq_ignore_ascii_case("localhost")),
+    }
+}
+
 /// The addresses of one listener.
 ///
 /// Invariant: there is at least one, none is there twice, and all have one port.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ListenOn(Vec<SocketAddr>);
+pub struct ListenOn {
+    addresses: Vec<SocketAddr>,
+    /// The host's name, which others are given in place of its addresses.
+    name: Option<String>,
+    /// Whether it also takes `::1` where that is free.
+    wants_both_loopbacks: bool,
+}
 
 impl From<SocketAddr> for ListenOn {
     fn from(address: SocketAddr) -> ListenOn {
-        ListenOn(vec![address])
+        ListenOn::of(vec![address])
     }
 }
 
 impl fmt::Display for ListenOn {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let addresses: Vec<String> = self.0.iter().map(ToString::to_string).collect();
+        let addresses: Vec<String> = self.addresses.iter().map(ToString::to_string).collect();
         f.write_str(&addresses.join(" and "))
     }
 }
 
 impl ListenOn {
+    fn of(addresses: Vec<SocketAddr>) -> ListenOn {
+        ListenOn { addresses, name: None, wants_both_loopbacks: false }
+    }
+
     /// Finds the addresses that `HOST:PORT` means on this machine. Blocks while the host's name is
     /// looked up.
     ///
@@ -48,22 +71,57 @@ impl ListenOn {
         if addresses.is_empty() {
             bail!("{flag} is {text:?}; that host has no address");
         }
-        Ok(ListenOn(addresses))
+        let name = text.parse::<SocketAddr>().is_err().then(|| host_of(text).to_owned());
+        Ok(ListenOn { name, ..ListenOn::of(addresses) })
+    }
+
+    /// The same listener, which `localhost` also reaches where that name is `::1`.
+    #[must_use]
+    pub fn with_both_loopbacks(self) -> ListenOn {
+        ListenOn { wants_both_loopbacks: true, ..self }
+    }
+
+    /// The host's name, if it was given by one.
+    pub fn name(&self) -> Option<&str> {
+        self.name.as_deref()
+    }
+
+    /// Advertises the first address instead of the name.
+    pub fn forget_name(&mut self) {
+        self.name = None;
+    }
+
+    /// Listens on this address instead, under the same name.
+    pub fn move_to(&mut self, ip: IpAddr) {
+        self.addresses = vec![SocketAddr::new(ip, self.port())];
+    }
+
+    pub fn port(&self) -> u16 {
+        self.addresses[0].port()
+    }
+
+    /// Where a program on this machine reaches it.
+    pub fn on_own_machine(&self) -> SocketAddr {
+        match self.addresses[0].ip() {
+            IpAddr::V4(Ipv4Addr::UNSPECIFIED) => (Ipv4Addr::LOCALHOST, self.port()).into(),
+            IpAddr::V6(Ipv6Addr::UNSPECIFIED) => (Ipv6Addr::LOCALHOST, self.port()).into(),
+            _ => self.addresses[0],
+        }
     }
 
     /// The addresses, in the resolver's order of preference.
     pub fn addresses(&self) -> &[SocketAddr] {
-        &self.0
+        &self.addresses
     }
 
     /// The address for others, unless `--advertise` sets another.
     pub fn advertised(&self) -> String {
-        self.0[0].to_string()
+        self.name.as_ref().map_or_else(|| self.addresses[0].to_string(), |name| format!("{name}:{}", self.port()))
     }
 
     /// The first address that can be reached from other machines.
     pub fn beyond_loopback(&self) -> Option<SocketAddr> {
-        self.0.iter().find(|address| !address.ip().is_loopback()).copied()
+        self.addresses.iter().find(|address| !address.ip().is_loopback()).copied()
     }
 
     /// Listens on all of them. An address that the machine doesn't have (IPv6 may be off) is
@@ -77,11 +135,11 @@ impl ListenOn {
         loop {
             match self.try_bind(flag).await {
                 Ok(listeners) => {
-                    self.0 = listeners.iter().map(TcpListener::local_addr).collect::<io::Result<_>>()?;
+                    self.addresses = listeners.iter().map(TcpListener::local_addr).collect::<io::Result<_>>()?;
                     return Ok(listeners);
                 }
                 // The port was chosen by the system, for another address.
-                Err((address, _)) if address.port() != self.0[0].port() && tries > 0 => tries -= 1,
+                Err((address, _)) if address.port() != self.addresses[0].port() && tries > 0 => tries -= 1,
                 Err((address, error)) => {
                     let help = match error.kind() {
                         io::ErrorKind::AddrInUse => "is another node running there? choose another port or stop it",
@@ -94,11 +152,20 @@ impl ListenOn {
         }
     }
 
+    /// Also listens on `::1`, if that is wanted and possible: some clients try only one address of
+    /// `localhost`. Call it after all listeners are bound, since another one may name that address.
+    pub async fn bind_other_loopback(&self) -> Option<TcpListener> {
+        if !self.wants_both_loopbacks && self.addresses[0].ip() != Ipv4Addr::UNSPECIFIED {
+            return None;
+        }
+        TcpListener::bind((Ipv6Addr::LOCALHOST, self.port())).await.ok()
+    }
+
     /// On failure, returns the address that is in use or, if none can be bound, one of them.
     async fn try_bind(&self, flag: &str) -> Result<Vec<TcpListener>, (SocketAddr, io::Error)> {
         let (mut listeners, mut refused) = (Vec::new(), None);
-        let mut port = self.0[0].port();
-        for mut address in self.0.iter().copied() {
+        let mut port = self.addresses[0].port();
+        for mut address in self.addresses.iter().copied() {
             address.set_port(port);
             match TcpListener::bind(address).await {
                 Ok(listener) => {
@@ -125,7 +192,7 @@ mod tests {
     use super::*;
 
     fn on(addresses: &[&str]) -> ListenOn {
-        ListenOn(addresses.iter().map(|address| address.parse().expect("an address")).collect())
+        ListenOn::of(addresses.iter().map(|address| address.parse().expect("an address")).collect())
     }
 
     #[tokio::test]

@@ -89,11 +89,13 @@ pub async fn form(state: &Arc<BootstrapState>, identity: &mut Identity, readines
     let named = |(name, address): (&String, &String)| format!("{name} ({address})");
     let others = || state.list.iter().filter(|(name, _)| **name != state.name);
     let mut silent: Vec<String> = others().map(named).collect();
+    let mut errors = String::new();
     let mut heard: BTreeMap<String, DirectoryId> = BTreeMap::from([(state.name.clone(), state.directory)]);
     loop {
         if !silent.is_empty() {
-            readiness.waits(format!("waiting for {} to form the cluster", silent.join(", ")));
+            readiness.waits(format!("waiting for {} to form the cluster{errors}", silent.join(", ")));
         }
+        errors.clear();
         silent.clear();
         for (name, address) in others() {
             match ask(state, address).await {
@@ -106,6 +108,7 @@ pub async fn form(state: &Arc<BootstrapState>, identity: &mut Identity, readines
                 Err(error) => {
                     tracing::debug!(%name, %address, error, "no bootstrap answer yet");
                     silent.push(named((name, address)));
+                    errors += &format!("; {name}: {error}");
                 }
             }
         }
@@ -136,7 +139,13 @@ pub async fn ask(state: &BootstrapState, address: &str) -> Result<BootstrapRespo
             list_hash: state.list_hash.to_vec().into(),
             known_set: None,
         };
-        let answer = PeerClient::new(channel).bootstrap(request).await.map_err(|s| s.message().to_string())?;
+        let answer = PeerClient::new(channel).bootstrap(request).await.map_err(|status| {
+            if status.code() == tonic::Code::Unimplemented {
+                "this is a port for clients; give that of --peer-listen".to_owned()
+            } else {
+                status.message().to_owned()
+            }
+        })?;
         Ok(answer.into_inner())
     };
     tokio::time::timeout(ANSWER_TIMEOUT, call).await.unwrap_or_else(|_| Err("no answer in time".to_string()))

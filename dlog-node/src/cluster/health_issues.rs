@@ -1,6 +1,7 @@
 //! This node's own problems and warnings, with the same fields as the reasons in the cluster's
 //! health.
 
+pub mod addresses;
 pub mod fullness;
 pub mod mirrors;
 pub mod stalls;
@@ -47,7 +48,7 @@ pub fn health_issues(context: &NodeContext) -> Vec<NodeTrouble> {
     let all = all.chain(stalls::issues(context)).chain(lookups(context)).chain(mirrors::issues(context));
     let all =
         all.chain(damaged(context)).chain(different(context)).chain(lost(context)).chain(fullness::issues(context));
-    let all = all.chain(super::queues::issues(context));
+    let all = all.chain(super::queues::issues(context)).chain(addresses::issues(context));
     all.chain(compaction(context)).chain(super::transactions::stuck(context)).chain(tier::issues(context)).collect()
 }
 

@@ -1,11 +1,14 @@
 //! Checks whether clients can reach the nodes at their advertised addresses. The node that computes
 //! the cluster's health connects to each.
 
+use crate::base::config::NodeConfig;
+use crate::base::listen_on::{host_of, is_local};
 use crate::state::context::NodeContext;
 use dlog_core::NodeId;
 use dlog_protocol::names;
 use dlog_replication::health::Reason;
 use std::collections::BTreeMap;
+use std::net::{SocketAddr, UdpSocket};
 use std::time::Duration;
 use tokio::task::JoinSet;
 
@@ -18,8 +21,12 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(700);
 pub async fn unreachable(context: &NodeContext) -> BTreeMap<NodeId, Reason> {
     let mut tries = JoinSet::new();
     for info in context.catalogue().nodes().filter(|info| info.is_registered()) {
-        let (node, name, address) = (info.node, info.name.clone(), info.client_address.clone());
-        tries.spawn(async move { (node, name, connect(&address).await.err(), address) });
+        // One of several listeners may serve the host of a container, which can't be tried from here.
+        let can_try = |address: &&String| info.further_client_addresses.is_empty() || !is_local(host_of(address));
+        for address in info.client_addresses().filter(can_try).cloned() {
+            let (node, name) = (info.node, info.name.clone());
+            tries.spawn(async move { (node, name, connect(&address).await.err(), address) });
+        }
     }
     let mut found = BTreeMap::new();
     while let Some(tried) = tries.join_next().await {
@@ -30,11 +37,32 @@ pub async fn unreachable(context: &NodeContext) -> BTreeMap<NodeId, Reason> {
     found
 }
 
-async fn connect(address: &str) -> Result<(), String> {
+/// Tries a connection, and closes it again.
+pub async fn connect(address: &str) -> Result<(), String> {
     match tokio::time::timeout(CONNECT_TIMEOUT, names::connect(address)).await {
         Ok(Ok(_)) => Ok(()),
         Ok(Err(error)) => Err(error.to_string()),
         Err(_) => Err(names::trouble_of(address).unwrap_or_else(|| "no answer".to_string())),
+    }
+}
+
+/// Where the other nodes can reach a listener for clients, whatever it advertises. `None` if the peer
+/// address is itself translated, and so says nothing about the machine's other ports.
+pub async fn direct_address(config: &NodeConfig) -> Option<String> {
+    let (host, _) = config.peer_advertise.rsplit_once(':')?;
+    let mut own = names::resolve(&config.peer_advertise).await.ok()?;
+    // Only an address of this machine can be bound.
+    own.retain(|peer| peer.port() == config.peer_listen.port() && UdpSocket::bind((peer.ip(), 0)).is_ok());
+    let takes = |bound: &SocketAddr, peer: &SocketAddr| {
+        bound.ip() == peer.ip() || (bound.ip().is_unspecified() && (bound.is_ipv6() || peer.is_ipv4()))
+    };
+    let bound = || config.clients.iter().flat_map(|client| client.listen.addresses());
+    match bound().find(|bound| own.iter().any(|peer| takes(bound, peer))) {
+        Some(bound) => Some(format!("{host}:{}", bound.port())),
+        None if own.is_empty() => None,
+        None => {
+            bound().find(|bound| !bound.ip().is_loopback() && !bound.ip().is_unspecified()).map(ToString::to_string)
+        }
     }
 }
 

@@ -72,6 +72,7 @@ impl Readiness {
         if !*context.registered.borrow() {
             return Err("the node isn't registered yet: is a majority of the metadata group's nodes up?".into());
         }
+        context.config.single_node_rule(context.catalogue().nodes().len()).map_err(|error| error.message)?;
         if let Some(issue) = context.shards.iter().find_map(|shard| shard.disk_health.issue()) {
             return Err(issue.detail);
         }

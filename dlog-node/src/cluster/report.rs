@@ -29,6 +29,8 @@ pub async fn local_report(context: &NodeContext, request: &NodeReportRequest) ->
         let replicas = lagging(context);
         return NodeReportResponse { node_id: context.node_id().0, replicas, ..NodeReportResponse::default() };
     }
+    let direct_address =
+        if request.with_direct_address { super::reach::direct_address(&context.config).await } else { None };
     let catalogue = context.catalogue();
     let wanted = match logs.is_empty() {
         _ if request.totals_only => Vec::new(),
@@ -52,6 +54,7 @@ pub async fn local_report(context: &NodeContext, request: &NodeReportRequest) ->
         uptime_ms: context.clock.now().0 / 1_000_000,
         wall_clock_ms: Some(wall_clock().0),
         level: dlog_replication::LEVEL,
+        direct_address,
         room_replicas: crate::base::limits::room_for_replicas(&context.config.data_dir),
         replicas: wanted.iter().filter_map(replica).collect(),
         ..if request.replicas_only { NodeReportResponse::default() } else { totals(context) }

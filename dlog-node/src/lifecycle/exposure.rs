@@ -3,7 +3,7 @@
 
 use crate::auth::Auth;
 use crate::base::config::NodeConfig;
-use dlog_core::text;
+use crate::cluster::health_issues::addresses;
 use dlog_replication::Catalogue;
 use dlog_storage::Identity;
 
@@ -19,13 +19,7 @@ pub fn begin(config: &NodeConfig, auth: &Auth, catalogue: &Catalogue, identity: 
              cluster close`"
         );
     }
-    let hosts =
-        config.clients.iter().filter_map(|client| Some(client.advertise.rsplit_once(':')?.0.trim_matches(['[', ']'])));
-    for host in hosts.filter(|host| !certificates.chain.covers(host)) {
-        let renew = text::command("dlog cert node certs", &[&config.name], &text::flag("--host", host));
-        tracing::warn!(
-            "the node advertises {host}, which is not a name in tls.crt: Kafka clients will refuse to connect. \
-             {renew}"
-        );
+    if let Some(issue) = addresses::uncertified(config, certificates) {
+        tracing::warn!("node {}: {}; {}", issue.subject, issue.detail, issue.next);
     }
 }

@@ -91,6 +91,11 @@ impl NodeInfo {
         self.state.may_lead() && !self.is_awaited
     }
 
+    /// What it advertises to clients, in the order of its listeners.
+    pub fn client_addresses(&self) -> impl Iterator<Item = &String> {
+        [&self.client_address].into_iter().chain(&self.further_client_addresses)
+    }
+
     /// The node's address for clients that use the listener with this number, from 0. If the node
     /// has fewer listeners, this is its first address.
     pub fn client_address_at(&self, listener: usize) -> &str {

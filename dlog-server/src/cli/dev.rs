@@ -7,6 +7,7 @@ use dlog_core::limits::PARTITIONS_PER_TOPIC_MAX;
 use dlog_core::text;
 use dlog_node::base::certificates::Certificates;
 use dlog_node::base::config::{ClientListener, NodeConfig};
+use dlog_node::base::listen_on::ListenOn;
 use dlog_node::metrics::process;
 use dlog_tools::cli::cert::folder::{CA_KEY, FIRST_ADMIN, Folder};
 use dlog_tools::cli::signals::StopSignals;
@@ -56,7 +57,7 @@ impl DevArgs {
             name: format!("n{i}"),
             data_dir: data_dir.join(format!("n{i}")),
             clients: vec![ClientListener {
-                listen: self.address(i, 1).into(),
+                listen: ListenOn::from(self.address(i, 1)).with_both_loopbacks(),
                 advertise: self.address(i, 1).to_string(),
             }],
             peer_listen: self.address(i, 2).into(),

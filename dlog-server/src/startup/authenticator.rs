@@ -1,23 +1,25 @@
 //! Connects the HTTP gateway to a node: its settings, and its authentication.
 
 use crate::net::incoming::ConnectionInfo;
+use dlog_client::Router;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_node::api::NodeContext;
+use dlog_node::api::direct_routes::DirectRoutes;
 use dlog_node::auth::{Auth, Caller};
 use dlog_protocol::ClusterId;
 use dlog_protocol::bearer::Bearer;
 use dlog_tools::http::authenticator::{Authenticator, Credentials, Identity};
 use dlog_tools::http::settings::HttpConfig;
 use dlog_tools::http::{Gateway, Host};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
 /// The gateway of a running node. Its streams end once `closing` is cancelled.
 pub fn gateway(context: &Arc<NodeContext>, http: &HttpConfig, closing: CancellationToken) -> Gateway {
-    let node = Arc::clone(context);
+    let (node, routes) = (Arc::clone(context), DirectRoutes::new(Arc::clone(context)));
     let host = Host {
-        address: own_address(context),
+        address: context.config().clients[0].advertise.clone(),
+        router: Router::new(move |advertised| Arc::clone(&routes).find(advertised)),
         advertised: context.config().clients.iter().map(|listener| listener.advertise.clone()).collect(),
         cluster: ClusterId(context.cluster_id().0),
         cluster_name: context.config().cluster_name.clone(),
@@ -26,18 +28,6 @@ pub fn gateway(context: &Arc<NodeContext>, http: &HttpConfig, closing: Cancellat
         closing,
     };
     Gateway::of_node(host, http)
-}
-
-/// The address of a node's first listener, as reached from its own machine.
-fn own_address(context: &NodeContext) -> String {
-    let listen = &context.config().clients[0].listen;
-    let Some(mut address) = listen.addresses().first().copied() else { return listen.advertised() };
-    match address.ip() {
-        IpAddr::V4(ip) if ip.is_unspecified() => address.set_ip(Ipv4Addr::LOCALHOST.into()),
-        IpAddr::V6(ip) if ip.is_unspecified() => address.set_ip(Ipv6Addr::LOCALHOST.into()),
-        _ => {}
-    }
-    address.to_string()
 }
 
 /// Authenticates the HTTP requests of a connection as the node does those of other protocols.

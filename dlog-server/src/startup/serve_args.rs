@@ -7,23 +7,22 @@
 
 mod client_listeners;
 pub mod file;
+mod network;
 mod oidc;
 pub mod tier;
 
 use crate::startup::server::Settings;
-use anyhow::{Context, bail, ensure};
+use anyhow::Context;
 use dlog_node::base::certificates::Certificates;
 use dlog_node::base::config::{DISK_STALL, KAFKA_MEMBERS, MemberTimes, NodeConfig, SHARDS_MAX};
-use dlog_node::base::listen_on::ListenOn;
 use dlog_node::base::user_rules::UserRules;
 use dlog_node::metrics::process;
 use dlog_storage::StallBounds;
-use dlog_tools::format::addresses::{check_host_port, parse_initial_cluster};
 use dlog_tools::format::units;
 use dlog_tools::http::settings::{HttpConfig, HttpMode, Origins};
 use dlog_tools::schemas::settings::RegistryArgs;
 use file::Sources;
-use std::collections::BTreeMap;
+use network::Network;
 use std::path::PathBuf;
 use tier::TierArgs;
 
@@ -138,20 +137,13 @@ impl ServeArgs {
     /// # Errors
     /// Names the setting, its value and what is allowed.
     pub fn into_config(self) -> anyhow::Result<Settings> {
-        let name = self.name.context("--name is missing: each node needs a name that is unique in the cluster")?;
-        let data_dir = self.data_dir.context("--data-dir is missing: specify the directory for this node's data")?;
-        let listen_on =
-            |flag, given: Option<String>, default: &str| ListenOn::resolve(flag, given.as_deref().unwrap_or(default));
-        let clients = client_listeners::pair(self.listen.as_deref(), self.advertise.as_deref())?;
-        let peer_listen = listen_on("--peer-listen", self.peer_listen, "127.0.0.1:7412")?;
-        let ops_listen = listen_on("--ops-listen", self.ops_listen, "127.0.0.1:7413")?;
-        let peer_advertise = advertised("--peer-advertise", self.peer_advertise.as_deref(), &peer_listen)?;
-        let initial_cluster = match self.initial_cluster {
-            Some(list) => parse_initial_cluster(&list)?,
-            None => BTreeMap::new(),
-        };
-        let join = self.join.map(|list| parse_join(&list)).transpose()?.unwrap_or_default();
-        let certificates = self.certs.map(|dir| Certificates::read(&dir, &name)).transpose()?;
+        let name =
+            self.name.clone().context("--name is missing: each node needs a name that is unique in the cluster")?;
+        let data_dir =
+            self.data_dir.clone().context("--data-dir is missing: specify the directory for this node's data")?;
+        let certificates = self.certs.as_ref().map(|dir| Certificates::read(dir, &name)).transpose()?;
+        let Network { clients, peer_listen, peer_advertise, ops_listen, initial_cluster, join } =
+            Network::of(&self, certificates.as_ref())?;
         anyhow::ensure!(
             certificates.is_some() || self.certificate_rules.is_none(),
             "--certificate-rules needs --certs"
@@ -220,32 +212,6 @@ fn default_shards() -> u16 {
     u16::try_from(cores / 4).unwrap_or(SHARDS_MAX).clamp(1, SHARDS_MAX)
 }
 
-fn advertised(flag: &str, given: Option<&str>, listen: &ListenOn) -> anyhow::Result<String> {
-    match given {
-        Some(text) => {
-            check_host_port(flag, text)?;
-            Ok(text.to_string())
-        }
-        None if listen.addresses().iter().any(|address| address.ip().is_unspecified()) => {
-            bail!(
-                "listening on {listen} needs {flag} HOST:PORT, one for each listener: others can't connect to a wildcard address"
-            )
-        }
-        None => Ok(listen.advertised()),
-    }
-}
-
-/// Parses `HOST:PEERPORT,…`.
-fn parse_join(list: &str) -> anyhow::Result<Vec<String>> {
-    let parts = list.split(',').map(str::trim).filter(|part| !part.is_empty());
-    let addresses: Vec<String> = parts.map(str::to_string).collect();
-    for address in &addresses {
-        check_host_port("an address in --join", address)?;
-    }
-    ensure!(!addresses.is_empty(), "--join is empty; it must be HOST:PEERPORT,… of nodes of the cluster");
-    Ok(addresses)
-}
-
 fn member_times(interval: Option<String>, session: Option<String>) -> anyhow::Result<MemberTimes> {
     let interval = parsed("--kafka-heartbeat-interval", interval, units::duration)?;
     let session = parsed("--kafka-session-timeout", session, units::duration)?;
@@ -258,6 +224,7 @@ fn member_times(interval: Option<String>, session: Option<String>) -> anyhow::Re
 #[cfg(test)]
 mod tests {
     use super::*;
+    use dlog_tools::format::addresses::parse_initial_cluster;
 
     fn args() -> ServeArgs {
         ServeArgs { name: Some("n1".into()), data_dir: Some("d".into()), shards: Some(1), ..ServeArgs::default() }

@@ -100,6 +100,14 @@ async fn open_ports(
         Some(listen) => Some(listen.bind("--ops-listen").await?),
         None => None,
     };
+    for (ClientListener { listen, advertise }, sockets) in config.clients.iter().zip(&mut clients) {
+        sockets.extend(listen.bind_other_loopback().await);
+        tracing::info!(%listen, %advertise, "listening for clients");
+    }
+    tracing::info!(listen = %config.peer_listen, advertise = %config.peer_advertise, "listening for other nodes");
+    if let Some(listen) = &config.ops_listen {
+        tracing::info!(%listen, "listening for probes and metrics");
+    }
     let Starting { config, metrics, readiness, auth, .. } = &*starting;
     let scheme = if config.certificates.is_some() { "https" } else { "http" };
     let console = (http.mode == HttpMode::On).then(|| format!("{scheme}://{}/", config.clients[0].advertise));

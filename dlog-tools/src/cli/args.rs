@@ -1,6 +1,7 @@
 //! Flags that many commands share.
 
 use super::{login, wrong_port};
+use crate::format::addresses::Address;
 use crate::format::{out, units};
 use anyhow::Context;
 use dlog_client::{Client, ClientOptions, Login};
@@ -164,17 +165,12 @@ pub(super) fn transactional_id(text: &str) -> Result<String, String> {
     }
 }
 
-/// `host:port`, `1.2.3.4:port` or `[::1]:port`.
+/// `host:port`, `1.2.3.4:port` or `[::1]:port`. As Kafka's clients do, it ignores a listener's name.
 pub(super) fn server(text: &str) -> Result<String, String> {
-    let bad = || format!("{text:?} is not a valid address: write HOST:PORT, like 127.0.0.1:7411");
-    let (host, port) = text.trim().rsplit_once(':').ok_or_else(bad)?;
-    let bare_v6 = host.contains(':') && !(host.starts_with('[') && host.ends_with(']'));
-    if host.is_empty() || bare_v6 || host.contains(|c: char| c.is_whitespace() || c == '/' || c == '@') {
-        return Err(bad());
-    }
-    match port.parse::<u16>() {
-        Ok(port) if port > 0 => Ok(text.trim().to_string()),
-        _ => Err(bad()),
+    let is_url = |address: &Address| matches!(address.listener, Some("http" | "https"));
+    match Address::split(text) {
+        Some(address) if address.has_valid_host() && address.port > 0 && !is_url(&address) => Ok(address.to_string()),
+        _ => Err(format!("{text:?} is not a valid address: write HOST:PORT, like 127.0.0.1:7411")),
     }
 }
 

@@ -6,7 +6,7 @@ use super::ends::Watches;
 use super::queues::Queues;
 use super::shared::Shared;
 use bytes::Bytes;
-use dlog_client::{Client, ClientOptions, Error, Login, Producer, ProducerOptions};
+use dlog_client::{Client, ClientOptions, Error, Login, Producer, ProducerOptions, Router};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
@@ -46,7 +46,7 @@ pub struct Callers {
     /// may lack.
     own: Arc<HttpCaller>,
     /// How the clients of users connect; `None` if there are no users.
-    options: Option<ClientOptions>,
+    options: Option<(ClientOptions, Router)>,
     users: Mutex<Option<Users>>,
 }
 
@@ -60,7 +60,7 @@ struct Users {
 }
 
 impl Callers {
-    pub fn new(own: Client, options: Option<ClientOptions>) -> Callers {
+    pub fn new(own: Client, options: Option<(ClientOptions, Router)>) -> Callers {
         Callers { own: HttpCaller::new(own), options, users: Mutex::default() }
     }
 
@@ -69,12 +69,12 @@ impl Callers {
         let Identity::User { token, ca } = identity else { return Ok(Arc::clone(&self.own)) };
         let no_users =
             || ErrorDetail::rejected(ErrorCode::Unauthenticated, Stage::Service, "this gateway has no users");
-        let options = self.options.as_ref().ok_or_else(|| Error::new(no_users()))?;
+        let (options, router) = self.options.as_ref().ok_or_else(|| Error::new(no_users()))?;
         let mut users = self.users.lock().expect("no holder panics");
         let users = match &mut *users {
             Some(users) if users.ca == ca => users,
             outdated => {
-                let base = Client::lazy(options.clone(), Some(Login::new(&ca, None)?))?;
+                let base = Client::routed(options.clone(), Some(Login::new(&ca, None)?), Some(router.clone()))?;
                 outdated.insert(Users { ca, base, known: HashMap::new() })
             }
         };

@@ -10,7 +10,7 @@ use std::env;
 use std::ffi::OsStr;
 use std::fs;
 use std::io::Write as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 /// Set for the test that runs inside.
@@ -51,6 +51,16 @@ pub fn enter(test: &str) -> bool {
     false
 }
 
+/// Puts a file of the test in the place of one in `/etc`, for the test's own processes. Only inside.
+pub fn cover(dir: &Path, name: &str, text: &str) -> PathBuf {
+    assert!(env::var_os(INSIDE).is_some(), "files are covered among mounts of their own: ask `hosts::enter` first");
+    let file = dir.join(name);
+    std::fs::write(&file, text).expect("a small file");
+    let mounted = Command::new("mount").arg("--bind").arg(&file).arg(Path::new("/etc").join(name)).status();
+    assert!(mounted.is_ok_and(|status| status.success()), "{name} can't be covered");
+    file
+}
+
 /// The hosts of a test. Their numbers begin at 0.
 #[derive(Debug)]
 pub struct Hosts {
@@ -75,6 +85,15 @@ impl Hosts {
         run("ip", ["addr", "add", &format!("{NETWORK}.{CLIENTS}/24"), "dev", "br0"]);
         run("ip", ["link", "set", "br0", "up"]);
         Hosts { hosts: (1..=count).map(|number| Host::new(dir, number)).collect() }
+    }
+
+    /// Gives the host with the number N the address `fd00::N+1` too.
+    #[track_caller]
+    pub fn add_ipv6(&self) {
+        run("ip", ["addr", "add", &format!("fd00::{CLIENTS}/64"), "dev", "br0", "nodad"]);
+        for (number, host) in (1..).zip(&self.hosts) {
+            host.run(["ip", "addr", "add", &format!("fd00::{number}/64"), "dev", "eth0", "nodad"]);
+        }
     }
 
     /// Where a host is reached.

@@ -8,8 +8,6 @@ use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::time::Duration;
 
-/// A start takes well under a second; recovery of a long journal, on a loaded machine, more.
-const READY_BOUND: Duration = Duration::from_secs(120);
 /// A graceful stop hands leaderships over and finishes what is in flight.
 const STOP_BOUND: Duration = Duration::from_secs(60);
 
@@ -155,17 +153,7 @@ impl Node {
     #[track_caller]
     pub fn wait_ready(&mut self) {
         let name = self.name().to_string();
-        let process = self.process();
-        wait::until_ok(&format!("{name} says `ready`"), READY_BOUND, || {
-            let said = process.stderr();
-            if said.lines().any(|line| line == "ready") {
-                return Ok(());
-            }
-            if let Some(status) = process.ended() {
-                panic!("{name} ended ({status}) instead of saying `ready`; it said:\n{said}");
-            }
-            Err(format!("it said:\n{said}"))
-        });
+        self.process().wait_ready(&name);
     }
 
     /// `kill -9`.

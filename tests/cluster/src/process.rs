@@ -7,6 +7,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
+/// A start takes well under a second; recovery of a long journal, on a loaded machine, more.
+const READY_BOUND: Duration = Duration::from_secs(120);
+
 /// A running child. Killed when it is dropped.
 #[derive(Debug)]
 pub struct Process {
@@ -46,6 +49,21 @@ impl Process {
     pub fn stderr(&self) -> String {
         let all = fs::read(&self.stderr).unwrap_or_default();
         String::from_utf8_lossy(all.get(self.stderr_from..).unwrap_or_default()).into_owned()
+    }
+
+    /// Waits for the line `ready`.
+    #[track_caller]
+    pub fn wait_ready(&mut self, name: &str) {
+        wait::until_ok(&format!("{name} says `ready`"), READY_BOUND, || {
+            let said = self.stderr();
+            if said.lines().any(|line| line == "ready") {
+                return Ok(());
+            }
+            if let Some(status) = self.ended() {
+                panic!("{name} ended ({status}) instead of saying `ready`; it said:\n{said}");
+            }
+            Err(format!("it said:\n{said}"))
+        });
     }
 
     /// The status, if it has ended.

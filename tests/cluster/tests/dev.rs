@@ -2,7 +2,7 @@
 //! removes its data.
 
 use dlog_cluster_tests::process::Process;
-use dlog_cluster_tests::{Turn, Verb, binary, ports, verb, wait};
+use dlog_cluster_tests::{Turn, Verb, binary, ports, verb};
 use rustix::process::Signal;
 use std::path::Path;
 use std::process::Command;
@@ -34,11 +34,10 @@ fn prints_commands_that_work_and_cleans_up() {
     let mut command = verb::command("");
     command.args(["dev", "--partitions", "2", "--port-base", &base.to_string()]).env("TMPDIR", &scratch);
     let mut dev = Process::start(&mut command, &turn.dir().join("dev.stderr"));
-    wait::until_ok("dlog dev says `ready`", Duration::from_secs(120), || {
-        let said = dev.stderr();
-        assert!(dev.ended().is_none(), "dlog dev ended; it said:\n{said}");
-        if said.lines().any(|line| line == "ready") { Ok(()) } else { Err(said) }
-    });
+    dev.wait_ready("dlog dev");
+    if std::net::TcpListener::bind("[::1]:0").is_ok() {
+        Verb::new(&format!("[::1]:{}", base + 1), ["topic", "list"]).ok();
+    }
     assert!(entries(&scratch) > 0, "its data lies in the temporary folder");
 
     let said = dev.stderr();

@@ -17,6 +17,7 @@ mod linearizable;
 mod login_storm;
 mod memory;
 mod moves;
+mod networks;
 mod node_changes;
 mod overtaken_reads;
 mod produce_ends;

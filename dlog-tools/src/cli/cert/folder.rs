@@ -3,6 +3,7 @@
 use super::issue::{Authority, Issued};
 use crate::cli::login;
 use crate::cli::new_file::NewFile;
+use crate::format::addresses::{Address, check_host_port};
 use anyhow::{Context, ensure};
 use dlog_client::Login;
 use dlog_protocol::tls::Chain;
@@ -123,7 +124,8 @@ impl Folder {
             "{dir}/{name} has certificates already; `{}` renews them",
             dlog_core::text::command("dlog cert node", &[dir.to_string().as_str(), name], "")
         );
-        let (own, port) = parts(address)?;
+        check_host_port(&format!("the address of {name}"), address)?;
+        let Address { host: own, port, .. } = Address::parse(name, address)?;
         let is_here = own == "localhost" || own.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback());
         // The metrics port has no authentication and reveals topic names.
         let (data_dir, ops) =
@@ -165,12 +167,6 @@ fn with_known(old: Option<&Chain>, hosts: &[String]) -> anyhow::Result<Vec<Strin
 
 fn write(path: &Path, text: &str, is_secret: bool) -> anyhow::Result<()> {
     NewFile::write(path, text, is_secret)?.keep()
-}
-
-/// Splits an address into host and port. The host of `[::1]:7412` has no brackets.
-fn parts(address: &str) -> anyhow::Result<(&str, u16)> {
-    let (host, port) = address.rsplit_once(':').with_context(|| format!("{address} has no port"))?;
-    Ok((host.trim_start_matches('[').trim_end_matches(']'), port.parse()?))
 }
 
 /// Adds `by` to the port of a node's address for other nodes. Clients use the port below it, HTTP

@@ -1,18 +1,8 @@
 //! A name server is silent, so every lookup takes a second.
 
+use dlog_cluster_tests::hosts::cover;
 use dlog_cluster_tests::{Cluster, Hosts, NodeOptions, Turn, hosts};
 use std::net::UdpSocket;
-use std::path::{Path, PathBuf};
-use std::process::Command;
-
-/// Puts a file of the test in the place of one in `/etc`, for the test's own processes.
-fn cover(dir: &Path, name: &str, text: &str) -> PathBuf {
-    let file = dir.join(name);
-    std::fs::write(&file, text).expect("a small file");
-    let mounted = Command::new("mount").arg("--bind").arg(&file).arg(Path::new("/etc").join(name)).status();
-    assert!(mounted.is_ok_and(|status| status.success()), "{name} can't be covered");
-    file
-}
 
 #[test]
 fn a_rolling_restart_survives_slow_lookups() {

@@ -1,0 +1,85 @@
+//! What in a node's own settings keeps clients out.
+
+use crate::base::certificates::Certificates;
+use crate::base::config::NodeConfig;
+use crate::base::listen_on::host_of;
+use crate::state::context::NodeContext;
+use dlog_core::text;
+use dlog_protocol::v1::NodeTrouble;
+use dlog_replication::Catalogue;
+use std::net::IpAddr;
+
+pub fn issues(context: &NodeContext) -> impl Iterator<Item = NodeTrouble> {
+    let (config, catalogue) = (&context.config, context.catalogue());
+    let uncertified = context.auth.certificates().and_then(|certificates| uncertified(config, &certificates));
+    let all = [alone(config, &catalogue), fewer_listeners(config, &catalogue), ambiguous(config, &catalogue)];
+    all.into_iter().chain([uncertified]).flatten()
+}
+
+fn alone(config: &NodeConfig, catalogue: &Catalogue) -> Option<NodeTrouble> {
+    (catalogue.nodes().len() == 1 && config.single_node_rule(1).is_err()).then(|| NodeTrouble {
+        code: "single_not_allowed".into(),
+        subject: config.name.clone(),
+        detail: "it is the only node and refuses all records, since each would have one copy".into(),
+        next: "restart it with --single if one copy is enough, or let other nodes --join it".into(),
+        warning: false,
+    })
+}
+
+/// This is only a warning, because dlog's own clients don't check the host.
+pub fn uncertified(config: &NodeConfig, certificates: &Certificates) -> Option<NodeTrouble> {
+    let hosts = config.clients.iter().map(|client| host_of(&client.advertise));
+    let lacking = Vec::from_iter(hosts.filter(|host| !certificates.covers(host)));
+    let flags = Vec::from_iter(lacking.iter().map(|host| text::flag("--host", host))).join(" ");
+    (!lacking.is_empty()).then(|| NodeTrouble {
+        code: "certificate_lacks_host".into(),
+        subject: config.name.clone(),
+        detail: format!(
+            "it advertises {}, which is not a name in tls.crt, so Kafka clients refuse to connect",
+            text::escape(&lacking.join(" and "))
+        ),
+        next: format!(
+            "--advertise a name that tls.crt has, or copy a new certificate into its folder ({})",
+            text::command("dlog cert node DIR", &[&config.name], &flags)
+        ),
+        warning: true,
+    })
+}
+
+fn fewer_listeners(config: &NodeConfig, catalogue: &Catalogue) -> Option<NodeTrouble> {
+    let own = config.clients.len();
+    let mut others = catalogue.nodes().filter(|info| info.name != config.name);
+    let (other, address) = others.find_map(|info| Some((&info.name, info.client_addresses().nth(own)?)))?;
+    Some(NodeTrouble {
+        code: "listeners_differ".into(),
+        subject: config.name.clone(),
+        detail: format!(
+            "it has fewer listeners than {other}, so clients of {} are sent to {}, which they may not reach",
+            text::escape(address),
+            text::escape(&config.clients[0].advertise)
+        ),
+        next: "give every node a --listen and an --advertise for each network, in the same order".into(),
+        warning: true,
+    })
+}
+
+/// An address that doesn't lead to this node alone.
+fn ambiguous(config: &NodeConfig, catalogue: &Catalogue) -> Option<NodeTrouble> {
+    config.clients.iter().enumerate().find_map(|(listener, client)| {
+        let mut others = catalogue.nodes().filter(|info| info.name != config.name);
+        let what = match others.find(|info| info.client_address_at(listener) == client.advertise) {
+            Some(other) => format!("as {} does, so clients reach only one of them", other.name),
+            None if host_of(&client.advertise).parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified()) => {
+                "which clients on other machines can't connect to".to_owned()
+            }
+            None => return None,
+        };
+        Some(NodeTrouble {
+            code: "address_ambiguous".into(),
+            subject: config.name.clone(),
+            detail: format!("it advertises {}, {what}", text::escape(&client.advertise)),
+            next: "restart it with an --advertise HOST:PORT that leads to this node alone".into(),
+            warning: true,
+        })
+    })
+}

@@ -1,0 +1,109 @@
+//! Settings that keep clients out are reported, and the advice helps.
+
+use super::{Clients, Machines, Names, clients};
+use dlog_cluster_tests::{Verb, binary, hosts, skip, wait};
+
+const MEMBERS: &str = "n1=db1:7412,n2=db2:7412,n3=db3:7412";
+
+#[track_caller]
+fn await_warnings(clients: &Clients, wanted: &[&str]) {
+    wait::until_ok(&format!("health warns of {wanted:?}"), wait::LONG, || {
+        let found = clients.warnings_of_addresses();
+        if found == wanted { Ok(()) } else { Err(format!("{found:?}")) }
+    });
+}
+
+#[track_caller]
+fn await_log(machines: &Machines, machine: usize, text: &str) {
+    wait::until_ok(text, wait::LONG, || {
+        let said = machines.nodes[&machine].stderr();
+        if said.contains(text) { Ok(()) } else { Err(said) }
+    });
+}
+
+#[test]
+fn a_lone_node_is_ready_only_once_it_takes_records() {
+    if !hosts::enter("slow::networks::settings::a_lone_node_is_ready_only_once_it_takes_records") {
+        return;
+    }
+    let (mut machines, clients) = (Machines::new(Names::Ipv4), Clients { server: "db1:9092", certs: None });
+    let alone = "--name n1 --listen :9092 --advertise db1:9092 --peer-listen db1:7412 --ops-listen db1:7413 --insecure";
+    let readyz =
+        || Verb::of("curl".as_ref(), "", ["-s", "--fail-with-body", "--noproxy", "*", "db1:7413/readyz"]).run();
+    let second = "--name n2 --listen db2:9092 --peer-listen db2:7412 --join db1:7412 --insecure";
+    for (machine, advised) in [(1, &*format!("{alone} --single")), (2, second)] {
+        machines.start(1, alone);
+        await_log(&machines, 1, "--single");
+        assert!(clients.dlog("cluster health").run().expect_code(10).text().contains("--single"));
+        assert!(readyz().expect_code(22).text().contains("--single"));
+        assert!(!machines.nodes[&1].stderr().lines().any(|line| line == "ready"));
+
+        machines.start(machine, advised);
+        machines.wait_ready();
+        await_warnings(&clients, &[]);
+        readyz().expect_code(0);
+        clients.dlog("topic create t --if-not-exists").ok();
+        clients.dlog("produce t").stdin("taken\n").ok();
+    }
+    machines.finish();
+}
+
+#[test]
+fn listeners_that_do_not_fit_together_are_reported() {
+    if !hosts::enter("slow::networks::settings::listeners_that_do_not_fit_together_are_reported") {
+        return;
+    }
+    let (mut machines, clients) = (Machines::new(Names::Ipv4), Clients { server: "db1:7411", certs: None });
+    let flags = |n: usize, more: &str| {
+        let own = format!("--name n{n} --listen :7411 --advertise db{n}:7411 --peer-listen db{n}:7412");
+        format!("{own} --insecure --initial-cluster n1=db1:7412,n2=http://db2:7412 {more}")
+    };
+    machines.start(1, &flags(1, "--listen :9092 --advertise localhost:32771"));
+    machines.start(3, "--name n3 --peer-listen db3:7412 --insecure --initial-cluster n1=db1:7411,n3=db3:7412");
+    await_log(&machines, 3, "n1: this is a port for clients");
+    machines.stop(3);
+    for (second, warnings) in [
+        ("", &["listeners_differ"][..]),
+        ("--listen :9092 --advertise localhost:32771", &["address_ambiguous"]),
+        ("--listen :9092 --advertise db2:1", &["address_unreachable"]),
+        ("--listen :9092 --advertise localhost:32772", &[]),
+    ] {
+        machines.start(2, &flags(2, second));
+        machines.wait_ready();
+        await_warnings(&clients, warnings);
+    }
+    machines.finish();
+}
+
+#[test]
+fn files_of_the_last_release_serve_kafkas_clients_after_the_upgrade() {
+    let old = match binary::released() {
+        Ok(old) => old,
+        Err(why) => return skip("an upgrade under host names", &why),
+    };
+    clients::prepare();
+    if !hosts::enter("slow::networks::settings::files_of_the_last_release_serve_kafkas_clients_after_the_upgrade") {
+        return;
+    }
+    let mut machines = Machines::new(Names::Ipv4);
+    machines.binary = old.clone();
+    let certs = machines.certificates(MEMBERS);
+    let clients = Clients { server: "db1:7411", certs: Some(&certs) };
+    let config = |node: usize| format!("--config certs/n{node}/dlog.toml");
+    (1..=3).for_each(|node| machines.start(node, &config(node)));
+    machines.wait_ready();
+    for (node, binary) in [(1, binary::dlog()), (1, old), (1, binary::dlog()), (2, binary::dlog())] {
+        machines.binary = binary;
+        machines.start(node, &config(node));
+        machines.wait_ready();
+        await_warnings(&clients, &[]);
+    }
+    let address = machines.hosts.address(2).to_owned();
+    machines.start(3, &format!("{} --advertise {address}:7411", config(3)));
+    machines.wait_ready();
+    await_warnings(&clients, &["certificate_lacks_host"]);
+    Verb::new("", ["cert", "node"]).args([&certs]).args(["n3", "--host", &address]).ok();
+    await_warnings(&clients, &[]);
+    clients.write_and_read("upgraded", 3);
+    machines.finish();
+}
