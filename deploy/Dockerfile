@@ -30,11 +30,12 @@ RUN [ -s /usr/share/doc/dlog/THIRD-PARTY.gz ] || [ "${BINARY}" = target/debug/dl
 USER 7411:7411
 ENV DLOG_DATA_DIR=/var/lib/dlog
 VOLUME /var/lib/dlog
-EXPOSE 7411 7412 7413
+EXPOSE 7411 7412 7413 9092
 STOPSIGNAL SIGTERM
 # Checks only that this node responds. That needs no login, and doesn't fail because of other nodes.
 HEALTHCHECK --interval=10s --timeout=8s --start-period=60s --retries=3 \
-    CMD bash -c 'ops=${DLOG_OPS_LISTEN:-127.0.0.1:7413}; host=${ops%:*}; exec 3<>"/dev/tcp/${host//[][]/}/${ops##*:}" \
+    CMD bash -c 'ops=${DLOG_OPS_LISTEN:-127.0.0.1:7413}; ops=${ops#*://}; host=${ops%:*}; host=${host:-127.0.0.1}; \
+        exec 3<>"/dev/tcp/${host//[][]/}/${ops##*:}" \
         && printf "GET /livez HTTP/1.0\r\n\r\n" >&3 && head -n 1 <&3 | grep -q " 200"'
 ENTRYPOINT ["dlog"]
 CMD ["serve"]
@@ -57,10 +58,11 @@ COPY --from=build /src/LICENSE /src/target/THIRD-PARTY.gz /usr/share/doc/dlog/
 USER 7411:7411
 ENV DLOG_DATA_DIR=/var/lib/dlog
 VOLUME /var/lib/dlog
-EXPOSE 7411 7412 7413
+EXPOSE 7411 7412 7413 9092
 STOPSIGNAL SIGTERM
 HEALTHCHECK --interval=10s --timeout=8s --start-period=60s --retries=3 \
-    CMD bash -c 'ops=${DLOG_OPS_LISTEN:-127.0.0.1:7413}; host=${ops%:*}; exec 3<>"/dev/tcp/${host//[][]/}/${ops##*:}" \
+    CMD bash -c 'ops=${DLOG_OPS_LISTEN:-127.0.0.1:7413}; ops=${ops#*://}; host=${ops%:*}; host=${host:-127.0.0.1}; \
+        exec 3<>"/dev/tcp/${host//[][]/}/${ops##*:}" \
         && printf "GET /livez HTTP/1.0\r\n\r\n" >&3 && head -n 1 <&3 | grep -q " 200"'
 ENTRYPOINT ["dlog"]
 CMD ["serve"]

@@ -109,6 +109,8 @@ docker run --rm --entrypoint sh "$image" -c 'cd /usr/share/doc/dlog && grep -q A
 
 PATH="$top/bin:$PATH" DOCS_FOLDER=$top/clone DOCS_TIMEOUT=600 "$repository/scripts/docs.sh" --in compose deploy/README.md
 
+"$repository/scripts/dev-container-test.sh" "$image" "$project" "${compose[@]}"
+
 # ---- What a tour can't show ------------------------------------------------------------------------------------------
 
 container() { "${compose[@]}" ps --quiet "$1"; }

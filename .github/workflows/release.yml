@@ -16,16 +16,17 @@ jobs:
   long:
     uses: ./.github/workflows/long.yml
 
-  publish:
+  build:
     needs: [ci, long]
-    runs-on: ubuntu-24.04
+    strategy:
+      matrix:
+        include:
+          - { arch: amd64, runner: ubuntu-24.04 }
+          - { arch: arm64, runner: ubuntu-24.04-arm }
+    runs-on: ${{ matrix.runner }}
     timeout-minutes: 120
-    permissions:
-      contents: write
-      packages: write
     env:
-      # The repository's variable IMAGE names the image with its registry, without a tag.
-      IMAGE: ${{ vars.IMAGE }}
+      ARCH: ${{ matrix.arch }}
     steps:
       - uses: actions/checkout@v5
         with:
@@ -34,30 +35,59 @@ jobs:
       - name: Build the packages
         uses: ./.github/actions/debian
         with:
-          run: make package
+          # CI runs only on amd64.
+          run: make test package
 
       - name: Check the packages
         run: |
-          : "${IMAGE:?set the repository variable IMAGE}"
           test "$(target/dist/dlog --version)" = "dlog ${GITHUB_REF_NAME#v}"
           DLOG_BIN=target/dist/dlog scripts/demo.sh
-          cd target/package && sha256sum dlog* >SHA256SUMS
 
       - name: Build the image
         run: |
           docker build -f deploy/Dockerfile --target runtime --build-arg BINARY=target/dist/dlog \
-            --build-arg PACKAGES=ca-certificates -t "$IMAGE:${GITHUB_REF_NAME#v}" .
-          docker run --rm "$IMAGE:${GITHUB_REF_NAME#v}" --version
-          docker run --rm --entrypoint ls "$IMAGE:${GITHUB_REF_NAME#v}" /usr/share/doc/dlog/{LICENSE,THIRD-PARTY.gz}
+            --build-arg PACKAGES=ca-certificates -t "dlog:$ARCH" .
+          docker run --detach --name dev --env DLOG_DEV=true "dlog:$ARCH"
+          docker exec dev dlog cluster health --wait --timeout 1m
+          docker exec dev ls /usr/share/doc/dlog/{LICENSE,THIRD-PARTY.gz}
+          docker save "dlog:$ARCH" >"target/package/image-$ARCH.tar"
+
+      - uses: actions/upload-artifact@v4
+        with:
+          name: packages-${{ matrix.arch }}
+          path: target/package
+
+  publish:
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    permissions:
+      contents: write
+      packages: write
+    steps:
+      - uses: actions/download-artifact@v5
+        with:
+          pattern: packages-*
+          merge-multiple: true
 
       - name: Publish
         env:
+          # The repository's variable IMAGE names the image with its registry, without a tag.
+          IMAGE: ${{ vars.IMAGE }}
+          GH_REPO: ${{ github.repository }}
           GH_TOKEN: ${{ github.token }}
           # Without these two, the image must be in the registry that belongs to the repository.
           REGISTRY_USER: ${{ vars.REGISTRY_USER || github.actor }}
           REGISTRY_TOKEN: ${{ secrets.REGISTRY_TOKEN || github.token }}
         run: |
+          tagged=${IMAGE:?set the repository variable IMAGE}:${GITHUB_REF_NAME#v}
           docker login "${IMAGE%%/*}" --username "$REGISTRY_USER" --password-stdin <<<"$REGISTRY_TOKEN"
-          docker push "$IMAGE:${GITHUB_REF_NAME#v}"
+          for arch in amd64 arm64; do
+            docker load <"image-$arch.tar"
+            docker tag "dlog:$arch" "$tagged-$arch"
+            docker push "$tagged-$arch"
+          done
+          docker buildx imagetools create --tag "$tagged" "$tagged"-{amd64,arm64}
+          sha256sum dlog* >SHA256SUMS
           gh release create "$GITHUB_REF_NAME" --verify-tag --title "dlog ${GITHUB_REF_NAME#v}" \
-            --notes "CHANGELOG.md has the upgrade notes. The image is $IMAGE:${GITHUB_REF_NAME#v}." target/package/*
+            --notes "CHANGELOG.md has the upgrade notes. The image is $tagged." dlog* SHA256SUMS

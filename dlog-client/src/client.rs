@@ -163,7 +163,9 @@ impl Client {
         Client { inner: Arc::new(inner), isolation: Isolation::Committed, selection: Arc::default() }
     }
 
-    async fn found(self) -> Result<Client, Error> {
+    /// Returns the client once a node has answered it.
+    #[doc(hidden)]
+    pub async fn found(self) -> Result<Client, Error> {
         self.metadata(v1::MetadataRequest::default(), self.deadline()).await?;
         Ok(self)
     }

@@ -160,6 +160,7 @@ impl Starting {
             stopping: Arc::default(),
             identity: identity.clone(),
             listener: 0,
+            has_declared_topics: Arc::default(),
         });
         let (peers, own_address) = (PeerTable::new(boots::load(&disk, "")?), context.config.peer_advertise.clone());
         let hello = HelloCheck::new(identity, own_address, peers, disk.clone(), threads.handles(), threads.synced());
@@ -193,7 +194,8 @@ impl Node {
     }
 
     /// Waits until the node accepts writes: the metadata group has a leader and has registered it, and
-    /// it is not alone by mistake. Returns `false` if that can no longer happen.
+    /// it is not alone by mistake. Then creates its declared topics. Returns `false` if it will never be
+    /// ready.
     pub async fn ready(&self) -> bool {
         if self.registered.clone().wait_for(|registered| *registered).await.is_err() {
             return false;
@@ -202,7 +204,12 @@ impl Node {
         if let Err(error) = config.single_node_rule(self.context.catalogue().nodes().len()) {
             tracing::warn!("the node is not ready, and refuses all records: {}", error.message);
         }
-        catalogue.wait_for(|catalogue| config.single_node_rule(catalogue.nodes().len()).is_ok()).await.is_ok()
+        if catalogue.wait_for(|catalogue| config.single_node_rule(catalogue.nodes().len()).is_ok()).await.is_err() {
+            return false;
+        }
+        crate::api::admin::create::create_declared(&self.context).await;
+        self.context.has_declared_topics.store(true, Ordering::Release);
+        true
     }
 
     /// Waits until a peer permanently refuses this start, and returns the reason. The directory has

@@ -137,6 +137,7 @@ pub fn config(data_dir: &Path) -> NodeConfig {
         rack: String::new(),
         cluster_name: String::new(),
         shards: 1,
+        create_topics: Default::default(),
         auto_create_topics: None,
         certificates: None,
         insecure: false,
@@ -228,6 +229,7 @@ impl PlayedNode {
             grouped_log: Arc::default(),
             stopping: Arc::default(),
             listener: 0,
+            has_declared_topics: Arc::default(),
         });
         let readiness = Arc::<Readiness>::default();
         readiness.set_running(Running { context: Arc::clone(&context), outboxes: Arc::default() });

@@ -2,6 +2,7 @@
 //! protocol.
 
 mod authenticator;
+mod dev_directory;
 pub mod listeners;
 pub mod notify;
 pub mod ops;

@@ -16,6 +16,7 @@ pub mod group;
 pub mod id;
 pub mod key;
 pub mod kv;
+pub mod local_node;
 pub mod login;
 #[cfg(feature = "mirror")]
 pub mod mirror;

@@ -41,8 +41,10 @@ pub struct NodeConfig {
     pub cluster_name: String,
     /// Only for a new data directory.
     pub shards: u16,
-    /// If set, topics are created on first use with this many partitions. Only `dlog dev` sets it.
+    /// If set, topics are created on first use with this many partitions.
     pub auto_create_topics: Option<u32>,
+    /// The topics that must exist before the node is ready, with their partitions. 0 is the default.
+    pub create_topics: BTreeMap<dlog_core::TopicName, u32>,
     /// `None` turns TLS off.
     pub certificates: Option<Certificates>,
     /// Allows listening on non-loopback addresses without certificates.

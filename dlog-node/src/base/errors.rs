@@ -21,7 +21,7 @@ pub enum StartError {
 }
 
 impl StartError {
-    pub(crate) fn needs_operator(message: impl Into<String>) -> anyhow::Error {
+    pub fn needs_operator(message: impl Into<String>) -> anyhow::Error {
         StartError::NeedsOperator(message.into()).into()
     }
 }

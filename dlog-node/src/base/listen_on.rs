@@ -86,9 +86,9 @@ impl ListenOn {
         self.name.as_deref()
     }
 
-    /// Advertises the first address instead of the name.
-    pub fn forget_name(&mut self) {
-        self.name = None;
+    /// Advertises this name, or else the first address.
+    pub fn set_name(&mut self, name: Option<&str>) {
+        self.name = name.map(str::to_owned);
     }
 
     /// Listens on this address instead, under the same name.

@@ -73,6 +73,9 @@ impl Readiness {
             return Err("the node isn't registered yet: is a majority of the metadata group's nodes up?".into());
         }
         context.config.single_node_rule(context.catalogue().nodes().len()).map_err(|error| error.message)?;
+        if let Some(name) = context.missing_topics().first() {
+            return Err(format!("the topic {name} of --create-topics doesn't exist yet"));
+        }
         if let Some(issue) = context.shards.iter().find_map(|shard| shard.disk_health.issue()) {
             return Err(issue.detail);
         }

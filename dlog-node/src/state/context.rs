@@ -85,9 +85,25 @@ pub struct NodeContext {
     /// The number of the client's listener, from 0. The client gets the addresses that belong to
     /// it.
     pub(crate) listener: usize,
+    /// Set once the topics of `--create-topics` exist.
+    pub(crate) has_declared_topics: Arc<AtomicBool>,
 }
 
 impl NodeContext {
+    /// The topics of `--create-topics` that this start has yet to create. One that is deleted later stays so.
+    pub fn missing_topics(&self) -> Vec<dlog_core::TopicName> {
+        if self.has_declared_topics.load(Ordering::Acquire) {
+            return Vec::new();
+        }
+        let catalogue = self.catalogue();
+        self.config
+            .create_topics
+            .keys()
+            .filter(|name| catalogue.topic_by_name(name.as_str()).is_none())
+            .cloned()
+            .collect()
+    }
+
     /// The same context for clients of another listener.
     pub fn at_listener(&self, listener: usize) -> NodeContext {
         NodeContext { listener, ..self.clone() }

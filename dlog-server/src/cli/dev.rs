@@ -1,5 +1,7 @@
 //! `dlog dev`: a whole cluster in one process on loopback, for trying things out.
 
+use super::variables;
+use crate::startup::serve_args::ServeArgs;
 use crate::startup::serve_args::tier::TierArgs;
 use crate::startup::server::{Server, Settings};
 use anyhow::Context;
@@ -8,6 +10,7 @@ use dlog_core::text;
 use dlog_node::base::certificates::Certificates;
 use dlog_node::base::config::{ClientListener, NodeConfig};
 use dlog_node::base::listen_on::ListenOn;
+use dlog_node::lifecycle::has_identity;
 use dlog_node::metrics::process;
 use dlog_tools::cli::cert::folder::{CA_KEY, FIRST_ADMIN, Folder};
 use dlog_tools::cli::signals::StopSignals;
@@ -69,6 +72,7 @@ impl DevArgs {
             cluster_name: "dev".to_string(),
             shards: 1,
             auto_create_topics: Some(self.partitions),
+            create_topics: BTreeMap::new(),
             certificates: None,
             insecure: false,
             single: true,
@@ -95,6 +99,7 @@ pub fn run(args: DevArgs) -> anyhow::Result<Exit> {
     dlog_tools::cli::runtime::init_tracing(
         "warn,dlog_node::peer=error,dlog_node::api::peers=error,dlog_node::base::handles=error",
     );
+    name_ignored_variables();
     let last_port = u32::from(args.port_base) + 10 * u32::from(args.nodes - 1) + 3;
     if last_port > u32::from(u16::MAX) {
         return Err(ExitError::usage("--port-base is too high for this number of nodes: the highest port is 65535"));
@@ -103,6 +108,7 @@ pub fn run(args: DevArgs) -> anyhow::Result<Exit> {
         Some(dir) => (dir.clone(), false),
         None => (std::env::temp_dir().join(format!("dlog-dev-{}", std::process::id())), true),
     };
+    check_nodes(&data_dir, args.nodes)?;
     let configs = args.configs(&data_dir)?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
@@ -117,6 +123,34 @@ pub fn run(args: DevArgs) -> anyhow::Result<Exit> {
     result
 }
 
+fn name_ignored_variables() {
+    let (present, own) = (variables::present(), variables::read_by::<DevArgs>());
+    let mut ignored = variables::read_by::<ServeArgs>();
+    ignored.retain(|name| present.contains(name) && !own.contains(name));
+    if !ignored.is_empty() {
+        note(format!(
+            "warning: `dlog dev` ignores {}; `dlog serve --dev` runs one node with such settings, as in a container",
+            ignored.join(", ")
+        ));
+    }
+}
+
+/// A directory keeps the number of nodes of its first start.
+fn check_nodes(data_dir: &Path, wanted: u16) -> anyhow::Result<()> {
+    // A node has a shard once its cluster is formed.
+    let formed = (1..=9).rev().find(|number| has_identity(&data_dir.join(format!("n{number}"))));
+    match formed {
+        Some(nodes) if nodes != wanted && data_dir.join("n1/shard-0").exists() => {
+            let message = format!(
+                "{} has a cluster of {nodes} nodes: give --nodes {nodes}, or another --data-dir",
+                data_dir.display()
+            );
+            Err(ExitError { exit: Exit::NeedsOperator, message }.into())
+        }
+        _ => Ok(()),
+    }
+}
+
 async fn run_cluster(args: &DevArgs, data_dir: &Path, mut configs: Vec<NodeConfig>) -> anyhow::Result<Exit> {
     let mut signals = StopSignals::listen()?;
     let http = HttpConfig { registry: args.registry.read(dlog_tools::http::TIMEOUT)?, ..HttpConfig::default() };
@@ -127,7 +161,7 @@ async fn run_cluster(args: &DevArgs, data_dir: &Path, mut configs: Vec<NodeConfi
             let http = http.clone();
             starting.spawn(async move {
                 let name = config.name.clone();
-                let started = Server::start(Settings { node: config, http }).await;
+                let started = Server::start(Settings { node: config, http, is_dev: false }).await;
                 started.with_context(|| format!("node {name} can't start")).map_err(other_ports)
             });
         }

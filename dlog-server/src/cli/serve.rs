@@ -1,5 +1,6 @@
 //! `dlog serve`: one node, until a signal ends it.
 
+use super::variables;
 use crate::startup::serve_args::ServeArgs;
 use crate::startup::server::Server;
 use anyhow::Context;
@@ -16,6 +17,9 @@ use dlog_tools::format::exit::{Exit, ExitError};
 pub fn run(args: ServeArgs) -> anyhow::Result<Exit> {
     // `object_store` logs each retry; the node reports a failing store itself.
     init_tracing("info,object_store=warn");
+    for warning in variables::misplaced(&variables::present(), &variables::read_by::<ServeArgs>()) {
+        tracing::warn!("{warning}");
+    }
     let (args, places) = args.with_file().map_err(|error| ExitError::usage(format!("{error:#}")))?;
     serve(args).map_err(|error| places.name(with_exit_code(error)))
 }

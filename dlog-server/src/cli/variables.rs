@@ -3,9 +3,20 @@
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::parser::ValueSource;
-use clap::{ArgMatches, Command, Error};
-use std::collections::BTreeMap;
+use clap::{ArgMatches, Args, Command, Error};
+use dlog_core::text::escape;
+use dlog_tools::format::spelling;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
+
+/// The variables of Kafka's images that dlog has under another name, both without their prefixes.
+const FOR_KAFKAS: &[(&str, &str)] = &[
+    ("LISTENERS", "LISTEN"),
+    ("ADVERTISED_LISTENERS", "ADVERTISE"),
+    ("AUTO_CREATE_TOPICS_ENABLE", "AUTO_CREATE_TOPICS"),
+    ("CREATE_TOPICS", "CREATE_TOPICS"),
+    ("LOG_DIRS", "DATA_DIR"),
+];
 
 /// Parses the command line and the environment variables.
 ///
@@ -65,9 +76,55 @@ pub fn places(matches: &ArgMatches) -> BTreeMap<String, String> {
     matches.ids().map(|id| (id.to_string(), place(id.as_str()))).collect()
 }
 
+/// The variables that a command reads.
+pub fn read_by<A: Args>() -> Vec<String> {
+    let command = A::augment_args(Command::new(""));
+    command.get_arguments().filter_map(|arg| Some(arg.get_env()?.to_str()?.to_owned())).collect()
+}
+
+/// The names of the variables that this process has, and that aren't empty.
+pub fn present() -> BTreeSet<String> {
+    std::env::vars_os().filter(|(_, value)| !value.is_empty()).filter_map(|(name, _)| name.into_string().ok()).collect()
+}
+
+/// Warnings for variables that look like settings of a node and aren't `known`. Values may be secrets,
+/// and are left out.
+pub fn misplaced(present: &BTreeSet<String>, known: &[String]) -> Vec<String> {
+    let short_names = Vec::from_iter(known.iter().map(|name| name.trim_start_matches("DLOG_").to_owned()));
+    // Kubernetes sets these for each service.
+    let is_of_service = |name: &str| name.contains("_PORT") || name.contains("_SERVICE");
+    let (mut warnings, mut of_kafka) = (Vec::new(), Vec::new());
+    for name in present.iter().filter(|name| !known.contains(name) && !is_of_service(name)) {
+        if let Some(near) = name.strip_prefix("DLOG_").and_then(|short| spelling::closest(short, &short_names)) {
+            warnings.push(format!("{} is no setting, and is ignored; did you mean DLOG_{near}?", escape(name)));
+        } else if let Some(short) = name.strip_prefix("KAFKA_") {
+            let own = FOR_KAFKAS.iter().find(|(kafkas, _)| *kafkas == short.trim_start_matches("CFG_"));
+            of_kafka.push(own.map_or_else(|| escape(name).into_owned(), |(_, own)| format!("{name} (use DLOG_{own})")));
+        }
+    }
+    if !of_kafka.is_empty() {
+        warnings.push(format!("dlog ignores Kafka's variables: {}", of_kafka.join(", ")));
+    }
+    warnings
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_variables_that_look_like_settings_get_a_warning() {
+        let known = read_by::<crate::startup::serve_args::ServeArgs>();
+        let present =
+            "DLOG_AUTO_CREATE_TOPIC DLOG_NAME DLOG_SERVER DLOG_LOGIN KAFKA_PORT KAFKA_CFG_LISTENERS KAFKA_OPTS";
+        assert_eq!(
+            misplaced(&present.split(' ').map(str::to_owned).collect(), &known),
+            [
+                "DLOG_AUTO_CREATE_TOPIC is no setting, and is ignored; did you mean DLOG_AUTO_CREATE_TOPICS?",
+                "dlog ignores Kafka's variables: KAFKA_CFG_LISTENERS (use DLOG_LISTEN), KAFKA_OPTS",
+            ]
+        );
+    }
     use crate::cli::Cli;
     use clap::CommandFactory;
 

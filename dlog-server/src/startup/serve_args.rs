@@ -6,6 +6,7 @@
 //! with the name and what is allowed.
 
 mod client_listeners;
+mod dev;
 pub mod file;
 mod network;
 mod oidc;
@@ -13,6 +14,8 @@ pub mod tier;
 
 use crate::startup::server::Settings;
 use anyhow::Context;
+use dlog_core::TopicName;
+use dlog_core::limits::PARTITIONS_PER_TOPIC_MAX;
 use dlog_node::base::certificates::Certificates;
 use dlog_node::base::config::{DISK_STALL, KAFKA_MEMBERS, MemberTimes, NodeConfig, SHARDS_MAX};
 use dlog_node::base::user_rules::UserRules;
@@ -23,11 +26,17 @@ use dlog_tools::http::settings::{HttpConfig, HttpMode, Origins};
 use dlog_tools::schemas::settings::RegistryArgs;
 use file::Sources;
 use network::Network;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use tier::TierArgs;
 
 #[derive(clap::Args, Debug, Default, Clone)]
 pub struct ServeArgs {
+    /// Use the defaults of a development broker: one node on 0.0.0.0:9092 that advertises
+    /// localhost:9092, needs no login, and creates topics on first use
+    #[arg(long, env = "DLOG_DEV", num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
+    #[arg(value_parser = units::switch)]
+    pub dev: Option<bool>,
     /// Name of this node, unique in the cluster
     #[arg(long, env = "DLOG_NAME")]
     pub name: Option<String>,
@@ -96,6 +105,10 @@ pub struct ServeArgs {
     #[arg(long, env = "DLOG_AUTO_CREATE_TOPICS", num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
     #[arg(value_parser = units::switch)]
     pub auto_create_topics: Option<bool>,
+    /// Create these topics before the node is ready, unless they exist: NAME or NAME:PARTITIONS,
+    /// separated by commas
+    #[arg(long, env = "DLOG_CREATE_TOPICS", value_name = "LIST", value_parser = parse_topics)]
+    pub create_topics: Option<BTreeMap<TopicName, u32>>,
     /// Disk space to keep free. With less free space, the node rejects new records [default: one
     /// twentieth of the disk, between 64MiB and 1GiB]
     #[arg(long, env = "DLOG_DISK_RESERVE", value_name = "SIZE")]
@@ -136,7 +149,11 @@ impl ServeArgs {
     ///
     /// # Errors
     /// Names the setting, its value and what is allowed.
-    pub fn into_config(self) -> anyhow::Result<Settings> {
+    pub fn into_config(mut self) -> anyhow::Result<Settings> {
+        let is_dev = self.is_dev();
+        if is_dev {
+            self.add_dev_defaults()?;
+        }
         let name =
             self.name.clone().context("--name is missing: each node needs a name that is unique in the cluster")?;
         let data_dir =
@@ -166,6 +183,7 @@ impl ServeArgs {
             cluster_name: self.cluster_name.unwrap_or_default(),
             shards: self.shards.unwrap_or_else(default_shards),
             auto_create_topics: self.auto_create_topics.unwrap_or(false).then_some(1),
+            create_topics: self.create_topics.unwrap_or_default(),
             insecure: self.insecure.unwrap_or(false),
             single: self.single.unwrap_or(false),
             disk_reserve: parsed("--disk-reserve", self.disk_reserve, units::size)?,
@@ -191,7 +209,7 @@ impl ServeArgs {
             origins: self.http_origins.unwrap_or_default(),
             registry: self.registry.read(dlog_tools::http::TIMEOUT)?,
         };
-        Ok(Settings { node: config, http })
+        Ok(Settings { node: config, http, is_dev })
     }
 }
 
@@ -199,6 +217,30 @@ impl ServeArgs {
 fn parse_shards(text: &str) -> Result<u16, String> {
     let number = text.parse().ok().filter(|number| (1..=SHARDS_MAX).contains(number));
     number.ok_or_else(|| format!("it must be a number from 1 to {SHARDS_MAX}"))
+}
+
+/// Parses `--create-topics`. 0 stands for the default number of partitions.
+fn parse_topics(list: &str) -> Result<BTreeMap<TopicName, u32>, String> {
+    let mut topics = BTreeMap::new();
+    for part in list.split(',').map(str::trim).filter(|part| !part.is_empty()) {
+        let (name, partitions) = match part.split_once(':').map(|(name, count)| (name, count.parse())) {
+            None => (part, 0),
+            Some((name, Ok(count @ 1..=PARTITIONS_PER_TOPIC_MAX))) => (name, count),
+            Some(_) => {
+                return Err(format!(
+                    "{part:?} must be NAME or NAME:PARTITIONS, with 1 to {PARTITIONS_PER_TOPIC_MAX} partitions"
+                ));
+            }
+        };
+        let name = TopicName::new(name).map_err(|error| error.to_string())?;
+        if name.is_reserved() {
+            return Err(format!("the name {name} is dlog's own; choose another"));
+        }
+        if topics.insert(name.clone(), partitions).is_some() {
+            return Err(format!("the topic {name} is given twice"));
+        }
+    }
+    Ok(topics)
 }
 
 /// Parses an optional value with a unit, and adds the flag to the error.

@@ -1,7 +1,7 @@
 //! [`Server`]: a node with its listeners.
 
 use crate::kafka;
-use crate::startup::{listeners, ops};
+use crate::startup::{dev_directory, listeners, ops};
 use dlog_node::base::config::{ClientListener, NodeConfig};
 use dlog_node::base::listen_on::ListenOn;
 use dlog_node::lifecycle::{Node, Starting};
@@ -21,6 +21,8 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct Settings {
     pub node: NodeConfig,
     pub http: HttpConfig,
+    /// Whether it was started with `--dev`.
+    pub is_dev: bool,
 }
 
 type Listener = JoinHandle<anyhow::Result<()>>;
@@ -38,15 +40,29 @@ impl Server {
     ///
     /// # Errors
     /// Why it can't start, and what to do.
-    pub async fn start(Settings { node, http }: Settings) -> anyhow::Result<Server> {
+    pub async fn start(Settings { node, http, is_dev }: Settings) -> anyhow::Result<Server> {
         let mut starting = Starting::new(node, Metrics::new(kafka::stats::new()))?;
+        if is_dev {
+            dev_directory::check(&starting.config.data_dir)?;
+        }
         let (shutdown, closing) = watch::channel(false);
         let (mut listeners, peers) = open_ports(&mut starting, http, &closing).await?;
+        if is_dev {
+            dev_directory::mark(&starting.config)?;
+            tracing::warn!(
+                "this is a development broker (--dev): it is open to all who reach {}, without a login or TLS, and \
+                 keeps only one copy of each record",
+                starting.config.clients[0].listen
+            );
+        }
         let stats = Arc::clone(&starting.metrics.connections.peer);
         let limiter = listeners::limiter_for_peers(starting.config.handles()?.peers, stats);
         let serve_peers =
             |api| listeners.push(tokio::spawn(listeners::serve_peers(peers, api, limiter, until(closing))));
         let node = starting.run(serve_peers).await?;
+        if !is_dev {
+            dev_directory::unmark(&node.context().config().data_dir);
+        }
         Ok(Server { node, shutdown, listeners })
     }
 

@@ -1,5 +1,6 @@
 //! Flags that many commands share.
 
+use super::local_node::LocalNode;
 use super::{login, wrong_port};
 use crate::format::addresses::Address;
 use crate::format::{out, units};
@@ -24,7 +25,8 @@ const TIMEOUT_MAX: Duration = Duration::from_secs(600);
 #[derive(clap::Args, Debug, Clone)]
 pub struct ClientArgs {
     /// Addresses of one or more nodes, separated by commas; the other nodes are discovered
-    /// automatically [default: the addresses in the login file, or 127.0.0.1:7411]
+    /// automatically [default: the addresses in the login file, the node of DLOG_LISTEN or DLOG_DEV,
+    /// or 127.0.0.1:7411]
     #[arg(short, long, env = "DLOG_SERVER", value_name = "HOST:PORT")]
     #[arg(value_delimiter = ',', value_parser = server)]
     pub(super) server: Option<Vec<String>>,
@@ -39,7 +41,16 @@ pub struct ClientArgs {
 impl ClientArgs {
     /// The bootstrap addresses, unless the login file has its own.
     pub fn servers(&self) -> Vec<String> {
-        self.server.clone().unwrap_or_else(|| vec![SERVER_DEFAULT.to_owned()])
+        let local = || LocalNode::find().map_or_else(|| SERVER_DEFAULT.to_owned(), |node| node.address);
+        self.server.clone().unwrap_or_else(|| vec![local()])
+    }
+
+    /// A client that connects at its first request.
+    ///
+    /// # Errors
+    /// As [`Client::lazy`].
+    pub fn lazy(options: ClientOptions, login: Option<Login>) -> Result<Client, dlog_client::Error> {
+        Client::routed(options, login, LocalNode::find().map(LocalNode::into_router))
     }
 
     /// Reads the login file, if one is given.
@@ -65,13 +76,7 @@ impl ClientArgs {
 
     /// Like [`ClientArgs::connect`], with a different timeout for this and all later requests.
     pub async fn connect_within(&self, timeout: Duration) -> anyhow::Result<Client> {
-        let connect = |options, login| async move {
-            match login {
-                Some(login) => Client::connect_with(options, login).await,
-                None => Client::connect(options).await,
-            }
-        };
-        self.first_request(timeout, "no cluster at", connect).await
+        self.first_request(timeout, "no cluster at", Client::found).await
     }
 
     /// Makes a command's first request, says so if it takes long, and explains a wrong port. The
@@ -80,14 +85,14 @@ impl ClientArgs {
         &self,
         timeout: Duration,
         failure: &str,
-        request: impl FnOnce(ClientOptions, Option<Login>) -> F,
+        request: impl FnOnce(Client) -> F,
     ) -> anyhow::Result<T> {
         let login = self.login()?;
         let of_login = login.as_ref().filter(|login| self.server.is_none() && !login.servers().is_empty());
         let asked = of_login.map_or_else(|| self.servers(), |login| login.servers().to_vec());
         let options = ClientOptions::new(asked.iter().cloned()).with_timeout(timeout);
         let servers = asked.join(", ");
-        let mut connecting = std::pin::pin!(request(options, login));
+        let mut connecting = std::pin::pin!(request(ClientArgs::lazy(options, login)?));
         let connected = match tokio::time::timeout(REPORT_AFTER, &mut connecting).await {
             Ok(connected) => connected,
             Err(_) => {

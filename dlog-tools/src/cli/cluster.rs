@@ -123,7 +123,7 @@ async fn health(args: HealthArgs) -> anyhow::Result<Exit> {
 
 /// It asks for nothing else first, since a node that has just started holds other requests.
 async fn ask(args: &ClientArgs, timeout: Duration) -> anyhow::Result<HealthResponse> {
-    let health = |options, login| async move { Client::lazy(options, login)?.admin().health().await };
+    let health = |client: Client| async move { client.admin().health().await };
     args.first_request(timeout, "can't get the health of the cluster at", health).await
 }
 

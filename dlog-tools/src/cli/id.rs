@@ -53,7 +53,7 @@ pub fn run(args: IdArgs) -> anyhow::Result<Exit> {
         // A node that has started without a majority gives ids, but would refuse a token's request
         // to connect.
         let count = args.count;
-        let ask = |options, login| async move { Client::lazy(options, login)?.next_ids(count).await };
+        let ask = |client: Client| async move { client.next_ids(count).await };
         let ids = args.client.first_request(args.client.timeout(), "no ids from", ask).await?;
         if args.output.is_json() {
             out::json(&IdsJson { ids })?;

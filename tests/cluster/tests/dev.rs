@@ -1,6 +1,8 @@
 //! `dlog dev`: starts, the three commands that it prints work as printed, Ctrl-C ends it with 0 and
 //! removes its data.
 
+mod serve;
+
 use dlog_cluster_tests::process::Process;
 use dlog_cluster_tests::{Turn, Verb, binary, ports, verb};
 use rustix::process::Signal;
@@ -33,6 +35,7 @@ fn prints_commands_that_work_and_cleans_up() {
     let base = ports::free_run(31, |_| (0..3).flat_map(|i| [10 * i + 1, 10 * i + 2, 10 * i + 3]).collect());
     let mut command = verb::command("");
     command.args(["dev", "--partitions", "2", "--port-base", &base.to_string()]).env("TMPDIR", &scratch);
+    command.env("DLOG_LISTEN", "0.0.0.0:9092");
     let mut dev = Process::start(&mut command, &turn.dir().join("dev.stderr"));
     dev.wait_ready("dlog dev");
     if std::net::TcpListener::bind("[::1]:0").is_ok() {
@@ -41,6 +44,7 @@ fn prints_commands_that_work_and_cleans_up() {
     assert!(entries(&scratch) > 0, "its data lies in the temporary folder");
 
     let said = dev.stderr();
+    assert!(said.contains("ignores DLOG_LISTEN;"), "{said}");
     for node in 0..3 {
         let address = format!("127.0.0.1:{}", base + 10 * node + 1);
         assert!(said.contains(&address), "it prints {address}:\n{said}");

@@ -24,6 +24,8 @@ use tokio::time::Instant;
 const LEADERS_TIMEOUT: Duration = Duration::from_secs(3);
 /// Pause between two checks.
 const LEADERS_CHECK_INTERVAL: Duration = Duration::from_millis(25);
+/// Pause after a declared topic was refused.
+const DECLARED_BACKOFF: Duration = Duration::from_secs(5);
 
 /// A topic to create.
 pub struct NewTopic {
@@ -171,15 +173,42 @@ pub async fn create_missing(
     caller: &Caller,
     names: &[TopicName],
 ) -> Result<(), ErrorDetail> {
-    let partitions = context.config.auto_create_topics.unwrap_or_default();
-    let topic = |name: &TopicName| NewTopic {
-        request: CreateTopicRequest { name: name.to_string(), partitions, if_not_exists: true, ..Default::default() },
-        assignment: Vec::new(),
-    };
-    let results = create_all(context, caller, names.iter().map(topic).collect(), false).await;
+    let results = create_unless_there(context, caller, names).await;
     // For a caller that may only use a topic, it stays unknown.
     let mut errors = results.into_iter().filter_map(Result::err);
     errors.find(|error| error.code != ErrorCode::PermissionDenied).map_or(Ok(()), Err)
+}
+
+async fn create_unless_there(
+    context: &Arc<NodeContext>,
+    caller: &Caller,
+    names: &[TopicName],
+) -> Vec<Result<Created, ErrorDetail>> {
+    let topic = |name: &TopicName| {
+        // A client may ask for a declared topic before the node has created it.
+        let partitions = context.config.create_topics.get(name).copied().or(context.config.auto_create_topics);
+        let (name, partitions) = (name.to_string(), partitions.unwrap_or_default());
+        let request = CreateTopicRequest { name, partitions, if_not_exists: true, ..Default::default() };
+        NewTopic { request, assignment: Vec::new() }
+    };
+    create_all(context, caller, names.iter().map(topic).collect(), false).await
+}
+
+/// Creates the missing topics of `--create-topics`, and tries until they exist. The node must keep
+/// running meanwhile, since an operator may have to make room for them.
+pub async fn create_declared(context: &Arc<NodeContext>) {
+    loop {
+        let missing = context.missing_topics();
+        if missing.is_empty() {
+            return;
+        }
+        let results = create_unless_there(context, &Caller::node(&context.auth), &missing).await;
+        let Some((name, error)) = missing.iter().zip(results).find_map(|(name, done)| Some((name, done.err()?))) else {
+            return;
+        };
+        tracing::warn!("the node is not ready: it can't create the topic {name} of --create-topics: {}", error.message);
+        tokio::time::sleep(DECLARED_BACKOFF).await;
+    }
 }
 
 #[cfg(test)]

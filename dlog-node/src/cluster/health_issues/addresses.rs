@@ -13,7 +13,17 @@ pub fn issues(context: &NodeContext) -> impl Iterator<Item = NodeTrouble> {
     let (config, catalogue) = (&context.config, context.catalogue());
     let uncertified = context.auth.certificates().and_then(|certificates| uncertified(config, &certificates));
     let all = [alone(config, &catalogue), fewer_listeners(config, &catalogue), ambiguous(config, &catalogue)];
-    all.into_iter().chain([uncertified]).flatten()
+    all.into_iter().chain([uncertified, missing_topics(context)]).flatten()
+}
+
+fn missing_topics(context: &NodeContext) -> Option<NodeTrouble> {
+    Some(NodeTrouble {
+        code: "topics_not_created".into(),
+        subject: context.config.name.clone(),
+        detail: format!("the topic {} of its --create-topics doesn't exist yet", context.missing_topics().first()?),
+        next: "wait; if it persists, the node's log has the cause".into(),
+        warning: false,
+    })
 }
 
 fn alone(config: &NodeConfig, catalogue: &Catalogue) -> Option<NodeTrouble> {

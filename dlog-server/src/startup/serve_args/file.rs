@@ -51,6 +51,8 @@ impl ServeArgs {
         let file = parse(&values).with_context(|| format!("the config file {shown} is invalid"))?;
         let folder = path.parent().unwrap_or(Path::new("."));
         let merged = ServeArgs {
+            dev: self.dev.or(file.dev),
+            create_topics: self.create_topics.or(file.create_topics),
             name: self.name.or(file.name),
             data_dir: self.data_dir.or(file.data_dir),
             listen: self.listen.or(file.listen),

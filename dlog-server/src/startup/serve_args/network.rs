@@ -55,9 +55,12 @@ impl Network {
             if args.listen.is_none() {
                 listen = listen.with_both_loopbacks();
             }
+            if args.is_dev() && pair.listen.is_wildcard() {
+                listen.set_name(Some("localhost"));
+            }
             // Such a certificate was made for version 0.5, which advertised the address.
             if !node.is_certified(pair.listen.host) && node.is_certified(&listen.addresses()[0].ip().to_string()) {
-                listen.forget_name();
+                listen.set_name(None);
             }
             clients
                 .push(ClientListener { advertise: node.advertised("--advertise", pair.advertise, &listen)?, listen });
@@ -66,7 +69,7 @@ impl Network {
         // A container's own name may be unknown to the other nodes, which version 0.5 gave its address.
         let is_known = listed == Some(peer.to_string()) || node.is_certified(peer.host);
         if !is_known && !is_wildcard(&peer_listen) {
-            peer_listen.forget_name();
+            peer_listen.set_name(None);
         }
         let given = args.peer_advertise.as_deref().map(|text| Address::parse("--peer-advertise", text)).transpose()?;
         let peer_advertise = node.advertised("--peer-advertise", given, &peer_listen)?;

@@ -1,0 +1,30 @@
+//! The defaults of `dlog serve --dev`. Every other setting overrides them.
+
+use super::ServeArgs;
+use anyhow::ensure;
+use dlog_tools::cli::local_node::DEV_LISTEN;
+
+impl ServeArgs {
+    pub(super) fn is_dev(&self) -> bool {
+        self.dev == Some(true)
+    }
+
+    pub(super) fn add_dev_defaults(&mut self) -> anyhow::Result<()> {
+        for (flag, is_given) in [
+            ("--certs", self.certs.is_some()),
+            ("--join", self.join.is_some()),
+            ("--initial-cluster", self.initial_cluster.is_some()),
+        ] {
+            ensure!(!is_given, "--dev runs one node without a login, so it can't have {flag}: leave one of them out");
+        }
+        self.name.get_or_insert_with(|| "n1".into());
+        self.data_dir.get_or_insert_with(|| "dlog-data".into());
+        self.cluster_name.get_or_insert_with(|| "dev".into());
+        self.listen.get_or_insert_with(|| vec![DEV_LISTEN.into()]);
+        self.shards.get_or_insert(1);
+        for switch in [&mut self.insecure, &mut self.single, &mut self.auto_create_topics] {
+            switch.get_or_insert(true);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,54 @@
+//! `dlog serve --dev` and `--create-topics`.
+
+use dlog_cluster_tests::{Cluster, Node, NodeOptions, Turn, Verb};
+use serde_json::{Value, json};
+
+fn topics(list: Verb) -> Value {
+    let listed = list.args(["topic", "list", "-o", "json"]).ok().json();
+    listed.as_array().expect("a list").iter().map(|it| json!([it["name"], it["partitions"], it["replicas"]])).collect()
+}
+
+#[test]
+fn keeps_its_records_and_stays_away_from_other_directories() {
+    let turn = Turn::take("serve-dev");
+    let mut node = Node::new(NodeOptions::new(turn.dir(), "n1"));
+    let options = node.options().clone();
+    // As in a container, commands know only the data directory, and can't reach the advertised port.
+    let inside = |line: &str| Verb::new("", line.split_whitespace()).env("DLOG_DATA_DIR", &options.data_dir);
+    for declared in ["orders:6,jobs", "orders:2,jobs"] {
+        node.set_flags(&["--dev", "--create-topics", declared, "--advertise", "localhost:1"]);
+        node.start();
+        node.wait_ready();
+        inside("produce used").stdin(declared).ok();
+        assert_eq!(topics(inside("")), json!([["jobs", 1, 1], ["orders", 6, 1], ["used", 1, 1]]));
+        inside("topic delete jobs --yes").ok();
+        inside("cluster health --wait").ok();
+        node.kill();
+    }
+    assert!(node.stderr().contains("open to all"), "{}", node.stderr());
+
+    node.set_flags(&[]);
+    node.start();
+    node.wait_ready();
+    let read = inside("consume used").env("DLOG_LISTEN", options.client_address()).ok();
+    assert_eq!(read.text(), "orders:6,jobs\norders:2,jobs\n");
+    assert_eq!(node.terminate(), 0);
+    for (flags, code, says) in [
+        ("", 12, "belongs to a node without DLOG_DEV"),
+        ("--certs certs", 2, "--certs"),
+        ("--join 127.0.0.1:1", 2, "--join"),
+        ("--initial-cluster n1=127.0.0.1:1", 2, "--initial-cluster"),
+        ("--create-topics orders:6:1", 2, "NAME:PARTITIONS"),
+    ] {
+        let dev = Verb::new("", options.args()).env("DLOG_DEV", "true");
+        dev.args(flags.split_whitespace()).run().expect_code(code).expect_says(&[says]);
+    }
+}
+
+#[test]
+fn declared_topics_of_a_new_cluster_have_all_replicas() {
+    let turn = Turn::take("declared-topics");
+    let cluster = Cluster::start_closed(turn.dir(), 3, &["--create-topics", "orders:2"]);
+    assert_eq!(topics(cluster.dlog([""; 0])), json!([["orders", 2, 3]]));
+    cluster.finish();
+}
