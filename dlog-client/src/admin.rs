@@ -28,10 +28,10 @@ pub struct Admin {
 pub struct NewTopic {
     /// Up to 249 characters: ASCII letters, digits, `.`, `_` and `-`.
     pub name: String,
-    /// The number of partitions; 0 means one.
+    /// The number of partitions; 0 means the cluster's default, or else one.
     pub partitions: u32,
-    /// The number of replicas of each partition; 0 means three, or the number of nodes if there are
-    /// fewer.
+    /// The number of replicas of each partition; 0 means the cluster's default, or else three, or the
+    /// number of nodes if there are fewer.
     pub replicas: u32,
     /// Topic settings that differ from the defaults, such as `retention.bytes` with the value
     /// `2GiB`.
@@ -60,6 +60,7 @@ pub(crate) mod batches;
 pub(crate) mod changes;
 mod compacting;
 pub(crate) mod copying;
+mod defaults;
 mod groups;
 pub(crate) mod leader;
 mod partitions;

@@ -137,6 +137,7 @@ pub fn config(data_dir: &Path) -> NodeConfig {
         rack: String::new(),
         cluster_name: String::new(),
         shards: 1,
+        topic_defaults: None,
         create_topics: Default::default(),
         auto_create_topics: None,
         certificates: None,

@@ -38,6 +38,7 @@ bounded! {
     ids_client, ids_server: ids_client::IdsClient, ids_server::IdsServer, Ids;
     kv_client, kv_server: kv_client::KvClient, kv_server::KvServer, Kv;
     copies_client, copies_server: copies_client::CopiesClient, copies_server::CopiesServer, Copies;
+    defaults_client, defaults_server: defaults_client::DefaultsClient, defaults_server::DefaultsServer, Defaults;
     queues_client, queues_server: queues_client::QueuesClient, queues_server::QueuesServer, Queues;
     queue_peer_client, queue_peer_server: queue_peer_client::QueuePeerClient, queue_peer_server::QueuePeerServer, QueuePeer;
     security_client, security_server: security_client::SecurityClient, security_server::SecurityServer, Security;

@@ -11,6 +11,7 @@ mod assignment;
 mod audit;
 mod coordinators;
 mod copies;
+mod defaults;
 mod deleted;
 mod deleted_tiered;
 mod ids;
@@ -47,6 +48,7 @@ use crate::node_state::NodeState;
 use crate::outcome::{CommandOutcome, Rejection, RejectionCode};
 use audit::Audit;
 use copies::Copies;
+pub use defaults::TopicDefaults;
 use deleted::DeletedLogs;
 use deleted_tiered::DeletedTiered;
 use dlog_core::{Frame, FrameKind, LogId, LogIndex, NodeId, PartitionIndex, ReplicaId, Term, TopicId};
@@ -93,6 +95,7 @@ pub struct Catalogue {
     deleted_tiered: DeletedTiered,
     copies: Copies,
     sessions: Sessions,
+    defaults: Option<TopicDefaults>,
     ids: Ids,
     requests: Requests,
     /// Shared, because a node copies the catalogue for each batch of commands.
@@ -172,6 +175,7 @@ impl Catalogue {
             CommandBody::FoundCluster(found) => self.found(index, found, changes),
             CommandBody::RegisterNode(register) => self.nodes.register(register, self.cluster.is_some(), changes),
             CommandBody::CreateTopic(create) => {
+                let create = &self.with_defaults(create);
                 let Some(plan) = topics::check_create(create, self.level, &self.topics, &self.nodes)? else {
                     return Ok(self.topics.existing(create));
                 };
@@ -210,6 +214,7 @@ impl Catalogue {
             CommandBody::SetTierStore(set) => self.set_tier_store(set, changes),
             CommandBody::NoteCopies(notes) => Ok(self.note_copies(notes, changes)),
             CommandBody::SetGroupSession(set) => self.set_group_session(set, changes),
+            CommandBody::SetTopicDefaults(set) => self.set_topic_defaults(set, changes),
             CommandBody::RaiseLevel(raise) => {
                 self.raise_level(raise.level, changes);
                 Ok(CommandOutcome::LevelRaised { level: self.level })

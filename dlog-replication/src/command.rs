@@ -25,17 +25,20 @@
 //! | 29 | [`SetTierStore`] |
 //! | 30 | [`NoteCopies`] |
 //! | 31 | [`SetGroupSession`] |
+//! | 32 | [`SetTopicDefaults`] |
 //!
 //! The logs of group 0 contain these tags, so they are never reused. A new kind of command gets the
 //! next tag and a level (`level.rs`). It is proposed only once every node of the cluster knows it,
 //! because other nodes would reject it.
 
 mod copies;
+mod defaults;
 mod groups;
 mod tiering;
 
 pub use crate::node_state::SetNodeState;
 pub use copies::{CopyLoss, CopyNote, NoteCopies};
+pub use defaults::SetTopicDefaults;
 pub use groups::SetGroupSession;
 pub use tiering::SetTierStore;
 
@@ -134,6 +137,9 @@ pub enum CommandBody {
     /// Sets the session timeout of one consumer group.
     #[prost(message, tag = "31")]
     SetGroupSession(SetGroupSession),
+    /// Changes the defaults of new topics.
+    #[prost(message, tag = "32")]
+    SetTopicDefaults(SetTopicDefaults),
 }
 
 /// Adds the bootstrap set to the catalogue. So the catalogue has every node of the cluster before
@@ -448,7 +454,7 @@ struct Envelope {
     audit: Option<AuditEntry>,
     #[prost(
         oneof = "CommandBody",
-        tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 26, 27, 28, 29, 30, 31"
+        tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 26, 27, 28, 29, 30, 31, 32"
     )]
     body: Option<CommandBody>,
 }

@@ -14,7 +14,7 @@
 //! | 4 | those of the list below; version 0.3.0 |
 //! | 5 | those of the list below; version 0.4.0 |
 //! | 6 | those of the list below; version 0.5.0 |
-//! | 7 | the same as level 6; version 0.6.0 |
+//! | 7 | those of the list below; version 0.6.0 |
 //!
 //! Level 3 allows:
 //! - several listeners: [`RegisterNode::further_client_addresses`](crate::RegisterNode)
@@ -49,6 +49,9 @@
 //! - tables with `kv.partitioner=fnv1a`
 //! - session timeouts of single groups: [`SetGroupSession`](crate::command::SetGroupSession)
 //! - queues
+//!
+//! Level 7 allows:
+//! - defaults of new topics: [`SetTopicDefaults`](crate::command::SetTopicDefaults)
 
 use crate::command::CommandBody;
 use crate::settings::level_of;
@@ -102,6 +105,8 @@ pub const LEVEL_OF_FRAMED_JSON: u32 = 6;
 /// The level from which a group may be a queue. An older coordinator would take it for another
 /// kind.
 pub const LEVEL_OF_QUEUES: u32 = 6;
+/// The level from which a cluster can have defaults for new topics.
+pub const LEVEL_OF_TOPIC_DEFAULTS: u32 = 7;
 
 impl CommandBody {
     /// The level that the catalogue must have before such a command may be proposed.
@@ -124,6 +129,7 @@ impl CommandBody {
             CommandBody::SetTierStore(_) => LEVEL_OF_TIERING,
             CommandBody::NoteCopies(_) => LEVEL_OF_COPY_NOTES,
             CommandBody::SetGroupSession(_) => LEVEL_OF_GROUP_SESSIONS,
+            CommandBody::SetTopicDefaults(_) => LEVEL_OF_TOPIC_DEFAULTS,
             // `RaiseLevel` is proposed only once every node has reported that it supports it.
             _ => 0,
         }

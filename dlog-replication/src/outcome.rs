@@ -92,6 +92,8 @@ pub enum CommandOutcome {
     CopiesNoted,
     /// The group has the requested session timeout.
     GroupSessionSet,
+    /// The cluster has defaults for new topics.
+    TopicDefaultsSet,
     /// Nothing was changed.
     Rejected(Rejection),
 }
@@ -273,6 +275,7 @@ impl CommandOutcome {
                 | (CommandOutcome::TierStoreSet, CommandBody::SetTierStore(_))
                 | (CommandOutcome::CopiesNoted, CommandBody::NoteCopies(_))
                 | (CommandOutcome::GroupSessionSet, CommandBody::SetGroupSession(_))
+                | (CommandOutcome::TopicDefaultsSet, CommandBody::SetTopicDefaults(_))
         )
     }
 }
@@ -305,6 +308,7 @@ impl From<&CommandOutcome> for OutcomeValue {
             CommandOutcome::TierStoreSet => OutcomeValue { kind: 25, ..empty },
             CommandOutcome::CopiesNoted => OutcomeValue { kind: 26, ..empty },
             CommandOutcome::GroupSessionSet => OutcomeValue { kind: 27, ..empty },
+            CommandOutcome::TopicDefaultsSet => OutcomeValue { kind: 28, ..empty },
             CommandOutcome::Rejected(rejection) => {
                 OutcomeValue { kind: 7, code: rejection.code as u32, message: rejection.message.clone(), ..empty }
             }
@@ -337,6 +341,7 @@ impl OutcomeValue {
             25 => CommandOutcome::TierStoreSet,
             26 => CommandOutcome::CopiesNoted,
             27 => CommandOutcome::GroupSessionSet,
+            28 => CommandOutcome::TopicDefaultsSet,
             _ => return None,
         })
     }

@@ -12,6 +12,7 @@ mod alteration;
 mod api_versions;
 mod apis;
 mod authorized;
+mod broker_configs;
 mod budget;
 mod configs;
 mod connection;

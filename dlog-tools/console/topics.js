@@ -11,7 +11,7 @@ import { send } from "./record.js";
 export function newTopic() {
   const open = () => dialog("New topic", [
     field("Name", "name", { required: true, maxlength: 249 }),
-    field("Partitions", "partitions", { type: "number", min: 1, max: 10000, value: 1, required: true }),
+    field("Partitions", "partitions", { type: "number", min: 1, max: 10000, placeholder: "Default" }),
   ], "Create topic", async ({ name, partitions }) => {
     await post("topics", { name, partitions: Number(partitions) });
     location.hash = `#/topics/${segment(name)}/records`;

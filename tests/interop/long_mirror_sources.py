@@ -165,13 +165,14 @@ class Sources(unittest.TestCase):
         finish(self.admin.create_acls([AclBinding(*acl) for acl in acls]))
         real_kafka.set_quota(self.old, "user", "Order Service", producer_byte_rate=1_000_000)
         nodes.until(
-            lambda: len(self.mirror("check", code=10)["commands"]) == 2, "the broker has the ACLs and the quota"
+            lambda: len(self.mirror("check", code=10)["commands"]) == 3, "the broker has the ACLs and the quota"
         )
         report = self.mirror("check", code=10)
         self.assertEqual({it["code"] for it in report["findings"]}, {"acl_deny", "acl_restricted", "group_failed"})
         wanted = ["user", "create", "Order Service", "--no-token", "--group", "billing", "--read", "orders*"]
         self.assertEqual(shlex.split(report["commands"][0])[1:], wanted)
         self.assertEqual(report["commands"][1], "dlog user quota 'Order Service' --produce 1000000")
+        self.assertIn("retention.ms=604800000", report["commands"][2])
         self.mirror("run", "--once", code=10)
         for flags in ((), ("--group", "billing")):
             self.assertIn("group billing is not copied", self.mirror("promote", *flags, code=11)["said"])

@@ -10,7 +10,20 @@ from grpc_health.v1 import health_pb2, health_pb2_grpc
 from grpc_reflection.v1alpha import reflection_pb2
 from grpc_reflection.v1alpha.proto_reflection_descriptor_database import ProtoReflectionDescriptorDatabase
 
-NAMES = ("Log", "Admin", "Cluster", "Groups", "Members", "Transactions", "Ids", "Kv", "Copies", "Queues", "Security")
+NAMES = (
+    "Log",
+    "Admin",
+    "Cluster",
+    "Groups",
+    "Members",
+    "Transactions",
+    "Ids",
+    "Kv",
+    "Copies",
+    "Defaults",
+    "Queues",
+    "Security",
+)
 SERVICES = {f"dlog.v1.{name}" for name in NAMES}
 TIMEOUT = 60
 

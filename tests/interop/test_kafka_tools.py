@@ -135,7 +135,7 @@ class Open(Tools):
         self.tool("configs @ --alter --topic made --add-config retention.ms=7200000", "Completed")
         self.tool("configs @ --describe --topic made", "retention.ms=7200000")
         self.tool("configs @ --describe --broker 1 --all", "All configs for broker 1")
-        self.tool("configs @ --alter --broker 1 --add-config log.retention.ms=1", "InvalidRequestException", code=1)
+        self.tool("configs @ --alter --broker 1 --add-config num.io.threads=9", "InvalidRequestException", code=1)
         self.tool("topics @ --delete --topic made")
         self.assertNotIn("made", self.tool("topics @ --list"))
 

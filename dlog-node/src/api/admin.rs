@@ -8,6 +8,7 @@ mod change_node;
 mod change_replicas;
 mod compact;
 pub mod create;
+pub mod defaults;
 mod delete;
 mod describe;
 mod finish_upgrade;

@@ -9,6 +9,8 @@ use dlog_core::units::show_bytes;
 use dlog_core::{ErrorCode, ErrorDetail, Stage, limits};
 use dlog_groups::transactions::IDLE_KEPT;
 use dlog_protocol::tls::TlsClient;
+use dlog_replication::catalogue::TopicDefaults;
+use dlog_replication::command::SetTopicDefaults;
 use dlog_storage::StallBounds;
 use dlog_store::Location;
 use std::collections::BTreeMap;
@@ -41,10 +43,12 @@ pub struct NodeConfig {
     pub cluster_name: String,
     /// Only for a new data directory.
     pub shards: u16,
-    /// If set, topics are created on first use with this many partitions.
+    /// If set, topics are created on first use with this many partitions. 0 is the cluster's default.
     pub auto_create_topics: Option<u32>,
     /// The topics that must exist before the node is ready, with their partitions. 0 is the default.
     pub create_topics: BTreeMap<dlog_core::TopicName, u32>,
+    /// The defaults of new topics, for a cluster that has never had any.
+    pub topic_defaults: Option<SetTopicDefaults>,
     /// `None` turns TLS off.
     pub certificates: Option<Certificates>,
     /// Allows listening on non-loopback addresses without certificates.
@@ -190,6 +194,7 @@ impl NodeConfig {
             self.transaction_timeout_max
         );
         self.kafka_members.check()?;
+        self.check_topic_defaults()?;
         let clients = self.clients.iter().map(|client| &client.listen);
         let listeners: Vec<&ListenOn> = clients.chain([&self.peer_listen]).chain(&self.ops_listen).collect();
         for (i, a) in listeners.iter().enumerate() {
@@ -225,6 +230,18 @@ impl NodeConfig {
                 limits::INITIAL_CLUSTER_NODES_MAX
             );
         }
+        Ok(())
+    }
+
+    fn check_topic_defaults(&self) -> anyhow::Result<()> {
+        let Some(set) = &self.topic_defaults else { return Ok(()) };
+        if let Err(why) = TopicDefaults::default().changed(set, self.initial_cluster.len().clamp(1, 3) as u32) {
+            bail!("--topic-defaults: {}", why.message);
+        }
+        ensure!(
+            self.tier.is_some() || !set.settings.remote_storage(),
+            "--topic-defaults: remote.storage.enable needs --tier"
+        );
         Ok(())
     }
 

@@ -97,6 +97,16 @@ pub fn describe(catalogue: &Catalogue, body: &CommandBody) -> String {
             0 => format!("reset the session timeout of group {:?}", set.group),
             millis => format!("set the session timeout of group {:?} to {millis} ms", set.group),
         },
+        CommandBody::SetTopicDefaults(set) => {
+            let counts = [("partitions", set.partitions), ("replicas", set.replicas)].into_iter();
+            let counts = counts.filter_map(|(name, count)| match count? {
+                0 => Some(format!("{name}=default")),
+                count => Some(format!("{name}={count}")),
+            });
+            let values = set.settings.all_own().map(|(setting, value)| format!("{}={value}", setting.name));
+            let removed = set.removed.iter().map(|name| format!("{name}=default"));
+            format!("change the defaults of topics: {}", Vec::from_iter(counts.chain(values).chain(removed)).join(", "))
+        }
         CommandBody::SetTierStore(set) => format!("choose the object store {:032x}", set.id()),
         other => format!("{other:?}"),
     }

@@ -8,8 +8,11 @@ use crate::base::version;
 use crate::state::context::NodeContext;
 use dlog_core::LogId;
 use dlog_core::error::ErrorDetail;
-use dlog_replication::level::LEVEL_OF_ACCESS;
-use dlog_replication::{Command, CommandBody, CommandId, CommandOutcome, FoundCluster, RegisterNode, Rejection};
+use dlog_replication::command::SetTopicDefaults;
+use dlog_replication::level::{LEVEL_OF_ACCESS, LEVEL_OF_TOPIC_DEFAULTS};
+use dlog_replication::{
+    Catalogue, Command, CommandBody, CommandId, CommandOutcome, FoundCluster, RegisterNode, Rejection,
+};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -72,8 +75,35 @@ pub async fn register(context: &Arc<NodeContext>, registered: &watch::Sender<boo
         }
     }
     enter(context, &command(whole)).await?;
+    let has_level = |catalogue: &Arc<Catalogue>| catalogue.level() >= LEVEL_OF_TOPIC_DEFAULTS;
+    if context.config.topic_defaults.is_some() && !has_level(&context.catalogue()) {
+        tracing::warn!("--topic-defaults takes effect after `dlog cluster finish-upgrade`");
+        registered.send_replace(true);
+        if context.catalogue.clone().wait_for(has_level).await.is_err() {
+            return Ok(());
+        }
+    }
+    // Clients are still held, so none of their topics comes before the defaults.
+    set_first_defaults(context).await;
     registered.send_replace(true);
     Ok(())
+}
+
+/// Applies `--topic-defaults`, unless the cluster has had defaults: a restart must not undo an
+/// operator's change.
+async fn set_first_defaults(context: &Arc<NodeContext>) {
+    let Some(set) = &context.config.topic_defaults else { return };
+    if context.catalogue().topic_defaults().is_none() {
+        let first = CommandBody::SetTopicDefaults(SetTopicDefaults { only_first: true, ..set.clone() });
+        if let Err(why) = execute_until_applied(context, &command(first)).await {
+            tracing::warn!("--topic-defaults is refused: {}", why.message);
+        }
+    }
+    if context.catalogue().topic_defaults().is_some_and(|now| now.changed(set, 1).ok().as_ref() != Some(now)) {
+        tracing::warn!(
+            "--topic-defaults is ignored, since the cluster has others; `dlog cluster defaults` changes those"
+        );
+    }
 }
 
 /// Applies a registration.

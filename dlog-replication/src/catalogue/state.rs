@@ -15,6 +15,7 @@
 //! | `deleted-topic/` + group 0 index, u64 BE | [`DeletedTopic`]: a tiered topic that was deleted; level 5 |
 //! | `copy/` + topic name | [`CopyInfo`](super::CopyInfo): notes on a mirrored or restored topic; level 6 |
 //! | `session/` + group name | the group's session timeout in milliseconds, as field 1; level 6 |
+//! | `defaults` | [`TopicDefaults`](super::TopicDefaults): what new topics get; level 7 |
 //! | `request/` + group 0 index, u64 BE | [`RequestValue`]: a recent command and its outcome |
 //! | `change/` + group 0 index, u64 BE | [`AuditEntry`](super::AuditEntry) |
 //! | `access` | whether the cluster is closed, a version, the default quota; missing means open |
@@ -52,6 +53,7 @@ pub(crate) enum Key {
     DeletedTopic(LogIndex),
     Copy(String),
     Session(String),
+    Defaults,
     Request(LogIndex),
     Audit(LogIndex),
     Access(AccessKey),
@@ -74,6 +76,7 @@ impl StateKey for Key {
             Key::Level => b"level".to_vec(),
             Key::Metadata => b"metadata".to_vec(),
             Key::Ids => b"ids".to_vec(),
+            Key::Defaults => b"defaults".to_vec(),
             Key::Tier => b"object-store".to_vec(),
             Key::Node(node) => [NODE, &node.0.to_be_bytes()].concat(),
             Key::Topic(topic) => [TOPIC, &topic.0.to_be_bytes()].concat(),
@@ -105,6 +108,9 @@ impl Key {
         }
         if bytes == b"ids" {
             return Some(Key::Ids);
+        }
+        if bytes == b"defaults" {
+            return Some(Key::Defaults);
         }
         if bytes == b"object-store" {
             return Some(Key::Tier);

@@ -82,6 +82,7 @@ impl Catalogue {
             Key::DeletedTopic(index) => decode(value).map(|topic| self.deleted_tiered.load(index, topic)),
             Key::Copy(name) => decode(value).map(|info| _ = self.copies.insert(name, Arc::new(info))),
             Key::Session(group) => decode(value).map(|ms| _ = Arc::make_mut(&mut self.sessions).insert(group, ms)),
+            Key::Defaults => self.defaults.insert(decode(value)?).check().map_err(|why| why.message),
             Key::Request(index) => self.requests.load(index, decode(value)?),
             Key::Audit(index) => decode(value).map(|entry| self.audit.load(index, entry)),
             Key::Access(key) => Arc::make_mut(&mut self.access).load(key, value),
@@ -112,6 +113,7 @@ impl Catalogue {
         self.deleted_tiered.save_all(&mut changes);
         self.copies.iter().for_each(|(name, info)| changes.put(Key::Copy(name.clone()), &**info));
         self.sessions.iter().for_each(|(group, ms)| changes.put(Key::Session(group.clone()), ms));
+        self.defaults.iter().for_each(|defaults| changes.put(Key::Defaults, defaults));
         self.requests.save_all(&mut changes);
         self.access.save_all(&mut changes);
         self.audit.save_all(&mut changes);

@@ -514,6 +514,6 @@ fn check_settings(settings: &TopicSettings) -> Result<(), Rejection> {
     settings.validate().map_err(refuse_setting)
 }
 
-fn refuse_setting(error: SettingError) -> Rejection {
+pub(super) fn refuse_setting(error: SettingError) -> Rejection {
     Rejection::new(RejectionCode::InvalidSetting, error.to_string())
 }

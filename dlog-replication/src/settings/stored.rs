@@ -126,7 +126,7 @@ impl TopicSettings {
     }
 
     /// Stores a normal text, or removes the setting.
-    pub(super) fn put(&mut self, setting: &Setting, value: Option<String>) {
+    pub(crate) fn put(&mut self, setting: &Setting, value: Option<String>) {
         let number = setting.field.and(value.as_deref()).and_then(|value| setting.encode(value));
         if let Some(tag) = setting.field {
             self.set_field(tag, number.unwrap_or(0));

@@ -172,6 +172,11 @@ impl Setting {
         known.ok_or_else(|| SettingError::Unknown { key: key.to_owned() })
     }
 
+    /// Finds a setting by the name of Kafka's broker setting for its default.
+    pub fn of_broker(key: &str) -> Option<&'static Setting> {
+        SETTINGS.iter().find(|setting| setting.broker_name == Some(key))
+    }
+
     /// Whether Kafka has it. Kafka's protocol neither shows nor changes the others, since tools copy
     /// what they read to other clusters, and reset what they don't know.
     pub fn is_of_kafka(&self) -> bool {
@@ -179,7 +184,7 @@ impl Setting {
     }
 
     /// Whether it makes a topic a table or a mirror. Other topics don't list it.
-    pub(super) fn marks_kind(&self) -> bool {
+    pub(crate) fn marks_kind(&self) -> bool {
         self.name == PARTITIONER || self.is_of_mirror()
     }
 

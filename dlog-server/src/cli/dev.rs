@@ -27,10 +27,11 @@ pub struct DevArgs {
     /// Number of nodes
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
     nodes: u16,
-    /// Number of partitions for topics that are created automatically on first use
-    #[arg(long, value_name = "N", default_value_t = 1)]
+    /// Number of partitions for topics that are created automatically on first use [default: 1, or that
+    /// of `dlog cluster defaults`]
+    #[arg(long, value_name = "N")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(PARTITIONS_PER_TOPIC_MAX)))]
-    partitions: u32,
+    partitions: Option<u32>,
     /// Directory in which to keep the data [default: a temporary directory, deleted on exit]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
@@ -71,7 +72,8 @@ impl DevArgs {
             rack: String::new(),
             cluster_name: "dev".to_string(),
             shards: 1,
-            auto_create_topics: Some(self.partitions),
+            auto_create_topics: Some(self.partitions.unwrap_or(0)),
+            topic_defaults: None,
             create_topics: BTreeMap::new(),
             certificates: None,
             insecure: false,

@@ -5,6 +5,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command, Error};
 use dlog_core::text::escape;
+use dlog_replication::command::SetTopicDefaults;
 use dlog_tools::format::spelling;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
@@ -98,8 +99,12 @@ pub fn misplaced(present: &BTreeSet<String>, known: &[String]) -> Vec<String> {
         if let Some(near) = name.strip_prefix("DLOG_").and_then(|short| spelling::closest(short, &short_names)) {
             warnings.push(format!("{} is no setting, and is ignored; did you mean DLOG_{near}?", escape(name)));
         } else if let Some(short) = name.strip_prefix("KAFKA_") {
-            let own = FOR_KAFKAS.iter().find(|(kafkas, _)| *kafkas == short.trim_start_matches("CFG_"));
-            of_kafka.push(own.map_or_else(|| escape(name).into_owned(), |(_, own)| format!("{name} (use DLOG_{own})")));
+            let short = short.trim_start_matches("CFG_");
+            let own = match SetTopicDefaults::name_of(&short.to_lowercase().replace('_', ".")) {
+                Some(_) => Some("TOPIC_DEFAULTS"),
+                None => FOR_KAFKAS.iter().find(|(kafkas, _)| *kafkas == short).map(|(_, own)| *own),
+            };
+            of_kafka.push(own.map_or_else(|| escape(name).into_owned(), |own| format!("{name} (use DLOG_{own})")));
         }
     }
     if !of_kafka.is_empty() {

@@ -19,6 +19,7 @@ use bytes::Bytes;
 use dlog_core::error::{ErrorDetail, Outcome};
 use dlog_core::limits::{GRPC_MESSAGE_BYTES_MAX, MIB};
 use dlog_memory::{ELEMENT_BYTES, RESERVATION_BYTES_MAX, Reservation, heavy};
+use dlog_node::api::admin::defaults;
 use dlog_node::api::cluster::metadata::{self, Metadata};
 use dlog_node::api::diagnostics::Diagnostics;
 use dlog_node::api::groups::GroupApi;
@@ -212,6 +213,10 @@ impl Services {
             (_, "Copy") => return self.encode(copy::append(self.context(), caller, decode(message)?).await),
             (_, "NoteCopies") => return self.encode(copy::notes::note(self.context(), caller, decode(message)?).await),
             (_, "DescribeCopies") => return self.encode(copy::notes::describe(self.context(), caller).await),
+            (_, "DescribeDefaults") => return self.encode(defaults::describe(self.context(), decode(message)?).await),
+            (_, "AlterDefaults") => {
+                return self.encode(defaults::alter(self.context(), caller, decode(message)?).await);
+            }
             (KV, "Get") => return self.encode(kv::get(self.context(), caller, decode(message)?).await),
             (KV, "List") => return self.encode(kv::list(self.context(), caller, decode(message)?).await),
             (KV, "AppendIf") => return self.encode(produce::append_if(&self.log, caller, decode(message)?).await),

@@ -40,10 +40,6 @@ async fn replace(broker: &Broker, resource: &AlterConfigsResource, validate_only
         let missing = || (ResponseError::InvalidRequest.code(), format!("no value was given for {}", config.name));
         alteration.set(&config.name, config.value.as_deref().ok_or_else(missing)?)?;
     }
-    for config in configs::of_topic(alteration.topic()) {
-        if config.source == configs::Source::Topic && resource.configs.iter().all(|given| *given.name != *config.name) {
-            alteration.reset(config.name)?;
-        }
-    }
+    alteration.reset_others();
     alteration.finish(broker, validate_only).await
 }

@@ -1,21 +1,33 @@
-//! A change of one topic's settings, for AlterConfigs and IncrementalAlterConfigs.
+//! A change of a topic's settings or of their defaults, for AlterConfigs and IncrementalAlterConfigs.
 
-use super::Broker;
-use super::configs::{self, invalid};
+use super::configs::{self, Config, Source, invalid};
 use super::errors::KafkaError;
+use super::{Broker, broker_configs};
+use dlog_core::TopicId;
 use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_node::api::admin;
 use dlog_node::auth::{Operation, Permission};
 use dlog_protocol::TopicRef;
-use dlog_protocol::v1::AlterTopicRequest;
-use dlog_replication::catalogue::TopicInfo;
+use dlog_protocol::v1::{AlterDefaultsRequest, AlterTopicRequest};
+use dlog_replication::command::SetTopicDefaults;
 use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The settings of a topic to change.
+#[derive(Clone, Copy)]
+enum Target {
+    Topic(TopicId),
+    /// The defaults, by the resource of all brokers.
+    Cluster,
+    /// The same by that of one broker, which has no settings of its own.
+    Node,
+}
+
+/// The settings to change.
 pub struct Alteration {
-    info: TopicInfo,
+    target: Target,
+    /// All settings before the change.
+    pub held: Vec<Config>,
     /// The new values in dlog's spelling. An empty value restores the default.
     config: BTreeMap<String, String>,
 }
@@ -24,7 +36,7 @@ impl Alteration {
     /// Starts an alteration without changes.
     ///
     /// # Errors
-    /// If the topic doesn't exist, or the resource isn't a topic.
+    /// If the topic doesn't exist, or the resource has no settings to change.
     pub fn begin(broker: &Broker, resource_type: i8, name: &str) -> Result<Alteration, KafkaError> {
         let refused = |error: ResponseError, text: &str| Err((error.code(), text.to_owned()));
         broker.may(if resource_type == configs::TOPIC {
@@ -32,22 +44,36 @@ impl Alteration {
         } else {
             Permission::OPERATOR
         })?;
+        let begin = |target, held| Ok(Alteration { target, held, config: BTreeMap::new() });
+        let context = broker.context();
+        let is_node = || context.catalogue().nodes().any(|info| name.parse() == Ok(info.node.0));
         match resource_type {
-            configs::TOPIC => match broker.context().catalogue().topic_by_name(name).cloned() {
-                Some(info) => Ok(Alteration { info, config: BTreeMap::new() }),
+            configs::TOPIC => match context.catalogue().topic_by_name(name) {
+                Some(info) => begin(Target::Topic(info.topic), configs::of_topic(info)),
                 None => {
                     let (error, text) = configs::missing_topic(name);
                     refused(error, text)
                 }
             },
-            configs::NODE => refused(ResponseError::InvalidRequest, "a node's settings can only be set when it starts"),
-            _ => refused(ResponseError::InvalidRequest, "only topics and groups have settings that can be changed"),
+            configs::NODE if name.is_empty() => begin(Target::Cluster, broker_configs::of_node(context)),
+            configs::NODE if is_node() => begin(Target::Node, broker_configs::of_node(context)),
+            configs::NODE => refused(ResponseError::InvalidRequest, "there is no node with this id"),
+            _ => refused(ResponseError::InvalidRequest, "only topics, groups and nodes have settings"),
         }
     }
 
-    /// The topic before the change.
-    pub fn topic(&self) -> &TopicInfo {
-        &self.info
+    /// Resets the resource's own settings that the request doesn't name.
+    pub fn reset_others(&mut self) {
+        let own = match self.target {
+            Target::Topic(_) => Source::Topic,
+            Target::Cluster => Source::Cluster,
+            Target::Node => return,
+        };
+        // One default may have several names.
+        let named = Vec::from_iter(self.config.keys().map(|key| SetTopicDefaults::name_of(key)));
+        let others =
+            self.held.iter().filter(|it| it.source == own && !named.contains(&SetTopicDefaults::name_of(it.name)));
+        self.config.extend(others.map(|it| (it.name.to_owned(), String::new())));
     }
 
     /// Sets a value.
@@ -55,7 +81,10 @@ impl Alteration {
     /// # Errors
     /// If dlog doesn't allow the value, or the request names the setting twice.
     pub fn set(&mut self, name: &str, value: &str) -> Result<(), KafkaError> {
-        self.put(name, configs::to_dlog(name, value)?)
+        match self.target {
+            Target::Topic(_) => self.put(name, configs::to_dlog(name, value)?),
+            Target::Cluster | Target::Node => self.put(name, broker_configs::to_dlog(name, value)?),
+        }
     }
 
     /// Restores a setting's default. As in Kafka, an unknown setting is one that isn't set.
@@ -63,7 +92,11 @@ impl Alteration {
     /// # Errors
     /// If the request names the setting twice.
     pub fn reset(&mut self, name: &str) -> Result<(), KafkaError> {
-        configs::named(name).map_or(Ok(()), |_| self.put(name, String::new()))
+        let is_known = match self.target {
+            Target::Topic(_) => configs::named(name).is_ok(),
+            Target::Cluster | Target::Node => broker_configs::is_default(name),
+        };
+        if is_known { self.put(name, String::new()) } else { Ok(()) }
     }
 
     fn put(&mut self, name: &str, value: String) -> Result<(), KafkaError> {
@@ -81,8 +114,13 @@ impl Alteration {
         if self.config.is_empty() {
             return Ok(());
         }
+        let Target::Topic(topic) = self.target else {
+            let request = AlterDefaultsRequest { config: self.config, dry_run: validate_only, request_id: None };
+            let altered = admin::defaults::alter(broker.context(), &broker.caller, request).await;
+            return altered.map(drop).map_err(|error| to_kafka(broker, error));
+        };
         let request = AlterTopicRequest {
-            topic: Some((&TopicRef::Id(self.info.topic)).into()),
+            topic: Some((&TopicRef::Id(topic)).into()),
             config: self.config,
             dry_run: validate_only,
             ..AlterTopicRequest::default()

@@ -2,7 +2,6 @@
 
 use super::errors::KafkaError;
 use dlog_core::TopicName;
-use dlog_node::api::NodeContext;
 use dlog_replication::TopicSettings;
 use dlog_replication::catalogue::TopicInfo;
 use dlog_replication::settings::{MIN_IN_SYNC, SETTINGS, Setting, SettingError, Values};
@@ -20,6 +19,8 @@ pub const GROUP: i8 = 32;
 pub enum Source {
     /// Set for the topic.
     Topic = 1,
+    /// Set for the whole cluster.
+    Cluster = 3,
     /// Set when the node started, or fixed.
     Node = 4,
     /// The default of dlog.
@@ -71,7 +72,7 @@ pub fn missing_topic(name: &str) -> (ResponseError, &'static str) {
 }
 
 /// The settings that Kafka's protocol shows and changes.
-fn settings() -> impl Iterator<Item = &'static Setting> {
+pub fn settings() -> impl Iterator<Item = &'static Setting> {
     SETTINGS.iter().filter(|setting| setting.is_of_kafka())
 }
 
@@ -124,53 +125,19 @@ fn configs(info: &TopicInfo, settings: impl Iterator<Item = &'static Setting>) -
     settings.filter_map(config).collect()
 }
 
-/// The settings of a node that Kafka's tools read.
-pub fn of_node(context: &NodeContext) -> Vec<Config> {
-    let auto_create = context.config().auto_create_topics;
-    let replicas = context.catalogue().replicas_default();
-    let default = |setting: &Setting| {
-        let default = fixed(setting.broker_name?, default_of(setting, replicas), kind_of(setting));
-        let meaning = || format!("The default of the topic setting {}.", setting.kafka_name);
-        Some(Config { documentation: Some(no_effect(setting).unwrap_or_else(meaning)), ..default })
-    };
-    let others = [
-        fixed("auto.create.topics.enable", auto_create.is_some(), Kind::Boolean),
-        fixed("broker.id", context.node_id(), Kind::Int),
-        fixed("default.replication.factor", replicas, Kind::Int),
-        fixed("delete.topic.enable", true, Kind::Boolean),
-        // Web consoles decide by this version which requests to use.
-        fixed("inter.broker.protocol.version", "3.9-IV0", Kind::Text),
-        fixed("log.dirs", context.config().data_dir.display(), Kind::Text),
-        fixed("num.partitions", auto_create.unwrap_or(1), Kind::Int),
-    ];
-    settings().filter_map(default).chain(others).collect()
-}
-
-fn fixed(name: &'static str, value: impl ToString, kind: Kind) -> Config {
-    Config {
-        name,
-        value: value.to_string(),
-        source: Source::Node,
-        kind,
-        fixed: true,
-        default: None,
-        documentation: None,
-    }
-}
-
-fn no_effect(setting: &Setting) -> Option<String> {
+pub fn no_effect(setting: &Setting) -> Option<String> {
     setting.ignored.map(|why| format!("This has no effect in dlog: {why}."))
 }
 
 /// The default for a topic with this many replicas, in Kafka's spelling.
-fn default_of(setting: &Setting, replicas: u32) -> String {
+pub fn default_of(setting: &Setting, replicas: u32) -> String {
     match setting.name {
         MIN_IN_SYNC => (replicas / 2 + 1).to_string(),
         _ => setting.values.to_kafka(&TopicSettings::default().value(setting)),
     }
 }
 
-fn kind_of(setting: &Setting) -> Kind {
+pub fn kind_of(setting: &Setting) -> Kind {
     match setting.values {
         Values::Number(number) if number.is_narrow() => Kind::Int,
         Values::Number(_) => Kind::Long,

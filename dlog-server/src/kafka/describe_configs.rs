@@ -71,10 +71,10 @@ async fn describe(
             let late = (ResponseError::RequestTimedOut, "the group's coordinator didn't answer");
             group_configs::describe(broker, &resource.resource_name).await.ok_or(late)
         }
-        // An empty name means the settings for all nodes together. dlog has none.
-        configs::NODE if resource.resource_name.is_empty() => Ok(Vec::new()),
+        // An empty name means the settings for all nodes together.
+        configs::NODE if resource.resource_name.is_empty() => Ok(super::broker_configs::of_cluster(broker.context())),
         configs::NODE if resource.resource_name.as_str() == broker.context().node_id().0.to_string() => {
-            Ok(configs::of_node(broker.context()))
+            Ok(super::broker_configs::of_node(broker.context()))
         }
         configs::NODE => {
             Err((ResponseError::InvalidRequest, "a node reports only its own settings: send the request to that node"))

@@ -5,7 +5,6 @@ use super::alteration::{Alteration, Repeated};
 use super::configs::invalid;
 use super::errors::KafkaError;
 use super::{Broker, configs, group_configs, metadata};
-use dlog_node::auth::Permission;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
@@ -37,10 +36,6 @@ pub async fn answer(broker: &Broker, request: IncrementalAlterConfigsRequest) ->
 }
 
 async fn alter(broker: &Broker, resource: &AlterConfigsResource, validate_only: bool) -> Result<(), KafkaError> {
-    if resource.resource_type == configs::NODE && resource.configs.iter().all(|it| it.config_operation == DELETE) {
-        // A node has nothing to delete. Kafka's tools delete throttles after each reassignment.
-        return broker.may(Permission::OPERATOR);
-    }
     if resource.resource_type == configs::GROUP {
         let settings: Vec<_> = resource.configs.iter().map(of_group).collect::<Result<_, _>>()?;
         return group_configs::alter(broker, &resource.resource_name, &settings, validate_only).await;
@@ -68,7 +63,7 @@ fn change(alteration: &mut Alteration, config: &AlterableConfig) -> Result<(), K
         (DELETE, _) => alteration.reset(name),
         (SET, Some(value)) => alteration.set(name, value),
         (operation @ (APPEND | SUBTRACT), Some(words)) => {
-            let held = configs::of_topic(alteration.topic()).into_iter().find(|held| held.name == name);
+            let held = alteration.held.iter().find(|held| held.name == name).cloned();
             match held.filter(|held| held.kind == configs::Kind::List) {
                 Some(held) => alteration.set(name, &changed_list(&held.value, words, operation == APPEND)),
                 None => Err(invalid(format!("{name} is not a list: nothing can be appended or subtracted"))),

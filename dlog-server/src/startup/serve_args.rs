@@ -11,15 +11,16 @@ pub mod file;
 mod network;
 mod oidc;
 pub mod tier;
+mod topics;
 
 use crate::startup::server::Settings;
 use anyhow::Context;
 use dlog_core::TopicName;
-use dlog_core::limits::PARTITIONS_PER_TOPIC_MAX;
 use dlog_node::base::certificates::Certificates;
 use dlog_node::base::config::{DISK_STALL, KAFKA_MEMBERS, MemberTimes, NodeConfig, SHARDS_MAX};
 use dlog_node::base::user_rules::UserRules;
 use dlog_node::metrics::process;
+use dlog_replication::command::SetTopicDefaults;
 use dlog_storage::StallBounds;
 use dlog_tools::format::units;
 use dlog_tools::http::settings::{HttpConfig, HttpMode, Origins};
@@ -100,15 +101,18 @@ pub struct ServeArgs {
     #[arg(long, env = "DLOG_SINGLE", num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
     #[arg(value_parser = units::switch)]
     pub single: Option<bool>,
-    /// Create a missing topic, with one partition, when a client first uses it. Set this on every
-    /// node
+    /// Create a missing topic when a client first uses it. Set this on every node
     #[arg(long, env = "DLOG_AUTO_CREATE_TOPICS", num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
     #[arg(value_parser = units::switch)]
     pub auto_create_topics: Option<bool>,
     /// Create these topics before the node is ready, unless they exist: NAME or NAME:PARTITIONS,
     /// separated by commas
-    #[arg(long, env = "DLOG_CREATE_TOPICS", value_name = "LIST", value_parser = parse_topics)]
+    #[arg(long, env = "DLOG_CREATE_TOPICS", value_name = "LIST", value_parser = topics::parse_declared)]
     pub create_topics: Option<BTreeMap<TopicName, u32>>,
+    /// Defaults of new topics, unless the cluster has had some: KEY=VALUE,… as for `dlog cluster
+    /// defaults`, such as partitions=6,retention.ms=7d
+    #[arg(long, env = "DLOG_TOPIC_DEFAULTS", value_name = "LIST", value_parser = topics::parse_defaults)]
+    pub topic_defaults: Option<SetTopicDefaults>,
     /// Disk space to keep free. With less free space, the node rejects new records [default: one
     /// twentieth of the disk, between 64MiB and 1GiB]
     #[arg(long, env = "DLOG_DISK_RESERVE", value_name = "SIZE")]
@@ -182,7 +186,8 @@ impl ServeArgs {
             rack: self.rack.unwrap_or_default(),
             cluster_name: self.cluster_name.unwrap_or_default(),
             shards: self.shards.unwrap_or_else(default_shards),
-            auto_create_topics: self.auto_create_topics.unwrap_or(false).then_some(1),
+            auto_create_topics: self.auto_create_topics.unwrap_or(false).then_some(0),
+            topic_defaults: self.topic_defaults,
             create_topics: self.create_topics.unwrap_or_default(),
             insecure: self.insecure.unwrap_or(false),
             single: self.single.unwrap_or(false),
@@ -217,30 +222,6 @@ impl ServeArgs {
 fn parse_shards(text: &str) -> Result<u16, String> {
     let number = text.parse().ok().filter(|number| (1..=SHARDS_MAX).contains(number));
     number.ok_or_else(|| format!("it must be a number from 1 to {SHARDS_MAX}"))
-}
-
-/// Parses `--create-topics`. 0 stands for the default number of partitions.
-fn parse_topics(list: &str) -> Result<BTreeMap<TopicName, u32>, String> {
-    let mut topics = BTreeMap::new();
-    for part in list.split(',').map(str::trim).filter(|part| !part.is_empty()) {
-        let (name, partitions) = match part.split_once(':').map(|(name, count)| (name, count.parse())) {
-            None => (part, 0),
-            Some((name, Ok(count @ 1..=PARTITIONS_PER_TOPIC_MAX))) => (name, count),
-            Some(_) => {
-                return Err(format!(
-                    "{part:?} must be NAME or NAME:PARTITIONS, with 1 to {PARTITIONS_PER_TOPIC_MAX} partitions"
-                ));
-            }
-        };
-        let name = TopicName::new(name).map_err(|error| error.to_string())?;
-        if name.is_reserved() {
-            return Err(format!("the name {name} is dlog's own; choose another"));
-        }
-        if topics.insert(name.clone(), partitions).is_some() {
-            return Err(format!("the topic {name} is given twice"));
-        }
-    }
-    Ok(topics)
 }
 
 /// Parses an optional value with a unit, and adds the flag to the error.
@@ -293,7 +274,7 @@ mod tests {
         let partitions = |auto_create_topics| {
             ServeArgs { auto_create_topics, ..args() }.into_config().expect("valid").node.auto_create_topics
         };
-        assert_eq!([None, Some(false), Some(true)].map(partitions), [None, None, Some(1)]);
+        assert_eq!([None, Some(false), Some(true)].map(partitions), [None, None, Some(0)]);
     }
 
     #[test]

@@ -3,6 +3,7 @@
 
 mod bundle;
 mod close;
+mod defaults;
 mod finish_upgrade;
 
 use super::args::{TIMEOUT_DEFAULT, WAIT_DEFAULT};
@@ -32,6 +33,8 @@ pub enum ClusterCommand {
     /// Report problems and how to fix them; exits with code 10 if the cluster is unhealthy, or 1 if
     /// no node responds
     Health(HealthArgs),
+    /// Show or change the defaults of new topics; existing topics stay as they are
+    Defaults(defaults::DefaultsArgs),
     /// Turn authentication on: reject clients without a login. Every node must run with --certs
     Close(close::CloseArgs),
     /// Turn authentication off: give every client full access
@@ -71,6 +74,7 @@ pub struct HealthArgs {
 
 pub fn run(command: ClusterCommand) -> anyhow::Result<Exit> {
     match command {
+        ClusterCommand::Defaults(args) => runtime::run_until_interrupted(defaults::run(args)),
         ClusterCommand::Status(args) => runtime::run_until_interrupted(status(args)),
         ClusterCommand::Health(args) => runtime::run_until_interrupted(health(args)),
         ClusterCommand::FinishUpgrade(args) => {

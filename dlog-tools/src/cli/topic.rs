@@ -43,11 +43,12 @@ pub struct CreateArgs {
     /// Names of the topics; each has 1 to 249 characters from A-Z a-z 0-9 . _ -
     #[arg(value_name = "NAME", required = true)]
     names: Vec<TopicName>,
-    /// Number of partitions
-    #[arg(long, value_name = "N", default_value_t = 1)]
+    /// Number of partitions [default: that of `dlog cluster defaults`, or 1]
+    #[arg(long, value_name = "N")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(PARTITIONS_PER_TOPIC_MAX)))]
-    partitions: u32,
-    /// Replication factor [default: 3, or the number of nodes if that is lower]
+    partitions: Option<u32>,
+    /// Replication factor [default: that of `dlog cluster defaults`, or 3, or the number of nodes if that
+    /// is lower]
     #[arg(long, value_name = "N")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(REPLICAS_PER_PARTITION_MAX)))]
     replicas: Option<u32>,
@@ -139,7 +140,7 @@ async fn create(args: CreateArgs) -> anyhow::Result<Exit> {
     each(&args.names, async |name| {
         let topic = NewTopic {
             name: name.as_str().to_owned(),
-            partitions: args.partitions,
+            partitions: args.partitions.unwrap_or(0),
             replicas: args.replicas.unwrap_or(0),
             config: config.clone(),
             if_not_exists: args.if_not_exists,

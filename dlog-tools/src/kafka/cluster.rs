@@ -15,6 +15,7 @@ use uuid::Uuid;
 
 /// Kafka's number for a topic as a resource.
 const TOPIC_RESOURCE: i8 = 2;
+const BROKER_RESOURCE: i8 = 4;
 /// Kafka's numbers for the sources of a setting.
 const SET_FOR_TOPIC: i8 = 1;
 const BUILT_IN: i8 = 5;
@@ -51,6 +52,8 @@ pub struct Metadata {
     pub cluster_id: String,
     pub topics: BTreeMap<String, Arc<Topic>>,
     pub(super) brokers: Vec<String>,
+    /// The id of the first of them.
+    first_id: i32,
     pub(super) answered_by: String,
 }
 
@@ -186,6 +189,22 @@ impl Kafka {
         Ok(found)
     }
 
+    /// The settings of the first broker that have a value.
+    ///
+    /// # Errors
+    /// If it doesn't answer, or the login may not see them.
+    pub async fn broker_settings(&self, metadata: &Metadata) -> Result<BTreeMap<String, String>, Error> {
+        let resource =
+            DescribeConfigsResource::default().with_resource_type(BROKER_RESOURCE).with_configuration_keys(None);
+        let resource = resource.with_resource_name(text(&metadata.first_id.to_string()));
+        let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
+        let broker = metadata.brokers.first().unwrap_or(&metadata.answered_by);
+        let answer = self.link(broker).ask(1..=4, &request).await?.results.pop();
+        let answer = answer.ok_or_else(|| Error::Transient("the source's answer lacks the broker".into()))?;
+        check("DescribeConfigs", answer.error_code)?;
+        Ok(answer.configs.into_iter().filter_map(|it| Some((it.name.to_string(), it.value?.to_string()))).collect())
+    }
+
     /// The bounds of one partition. Callers that wait together share their requests.
     ///
     /// # Errors
@@ -283,8 +302,9 @@ impl Metadata {
             });
             topics.insert(topic.to_string(), Arc::new(Topic { id: topic_id, routes: routes.collect() }));
         }
+        let first_id = brokers.keys().next().map_or(0, |id| id.0);
         let (cluster_id, brokers) =
             (answer.cluster_id.unwrap_or_default().to_string(), brokers.values().map(Arc::to_string).collect());
-        Metadata { cluster_id, topics, brokers, answered_by: answered_by.to_owned() }
+        Metadata { cluster_id, topics, brokers, first_id, answered_by: answered_by.to_owned() }
     }
 }

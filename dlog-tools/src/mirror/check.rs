@@ -1,6 +1,7 @@
 //! `dlog mirror check`: reads the source, and lists what a move from it needs. It doesn't ask dlog.
 
 mod access;
+mod defaults;
 
 use super::facts::{Facts, Topic};
 use super::plan::{Options, plan};
@@ -21,7 +22,7 @@ pub struct Checked {
     pub groups: usize,
     /// All but the warnings keep a move from working.
     pub findings: Vec<Finding>,
-    /// They give dlog the source's users, permissions and quotas.
+    /// They give dlog the source's users, permissions, quotas and defaults of topics.
     pub commands: Vec<String>,
 }
 
@@ -58,8 +59,16 @@ pub async fn run(source: &Kafka, options: &Options) -> anyhow::Result<Checked> {
     let mut unread = together(facts.topics.iter().map(|topic| read_first(source, &fetcher, &metadata, topic))).await;
     unread.sort_by_key(|finding| finding.as_ref().map(|finding| finding.topic.clone()));
     findings.extend(unread.into_iter().flatten());
-    let (commands, of_access) = access::translate(&source.access(&metadata).await);
+    let (mut commands, of_access) = access::translate(&source.access(&metadata).await);
     findings.extend(of_access);
+    match source.broker_settings(&metadata).await {
+        Ok(settings) => commands.extend(defaults::command(&settings)),
+        Err(error) => {
+            let detail = format!("the source's defaults for new topics are unknown: {error}");
+            let next = "set them with `dlog cluster defaults`; otherwise new topics keep their records forever";
+            findings.push(Finding::new("defaults_unknown", Severity::Warning, detail, next));
+        }
+    }
     Ok(Checked {
         topics: facts.topics.len(),
         partitions: facts.topics.iter().map(|topic| topic.partitions.len()).sum(),

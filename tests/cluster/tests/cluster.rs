@@ -15,6 +15,7 @@ mod consume_rack;
 mod damage;
 mod dashboards;
 mod death_of_all;
+mod defaults;
 mod dev;
 mod disk_stuck;
 mod encryption;

@@ -14,6 +14,7 @@
 mod addresses;
 mod backup;
 mod compaction;
+mod defaults;
 mod encryption;
 mod filters;
 mod full;
@@ -54,6 +55,7 @@ const OPERATIONS: &[(&str, usize, Action)] = &[
     ("grow-encrypted", 1, encryption::produce_to_an_added_partition),
     ("alter", 1, topics::alter),
     ("alter-kafka", 1, settings::alter),
+    ("defaults", 1, defaults::set_short_retention),
     ("trim", 3, topics::trim),
     ("expire", 1, topics::expire),
     ("compact", 1, compaction::compact),

@@ -189,10 +189,10 @@ TOPICS = [
         "(v/ErrorCode: 42 -> 0|<id of v>: absent -> {error 100}|v+: absent -> {error 3})",
     ),
     Known(
-        "Only topics and groups have settings that can be changed.",
-        "A group has `consumer.session.timeout.ms` and those of queues, and nodes take theirs at the start. Loggers "
+        "Groups and brokers have fewer settings that can be changed.",
+        "A group has `consumer.session.timeout.ms` and those of queues. A broker has the defaults of topics, which hold "
+        "for the whole cluster and are copied into new topics, so a change leaves existing ones as they are. Loggers "
         "and client metrics have none, and ListConfigResources is missing.",
-        "configs.(replace|change)/broker/*/ErrorCode: 0 -> 42",
         "configs.describe/(loggers|client metrics)/*/ErrorCode: 0 -> 42",
         "cluster.versions/all/ApiKeys/ListConfigResources: * -> absent",
     ),

@@ -14,6 +14,7 @@ use dlog_protocol::v1::{CreateTopicRequest, CreateTopicResponse, Placement};
 use dlog_replication::catalogue::{PartitionInfo, TopicInfo};
 use dlog_replication::command::{CreateTopic, NodeSet};
 use dlog_replication::level::LEVEL_OF_RANDOM_TOPICS;
+use dlog_replication::settings::REMOTE_STORAGE;
 use dlog_replication::{Catalogue, CommandBody, CommandOutcome, TopicSettings};
 use std::sync::Arc;
 use std::time::Duration;
@@ -85,8 +86,16 @@ pub async fn create_all(
 fn prepare(catalogue: &Catalogue, caller: &Caller, NewTopic { request, assignment }: NewTopic) -> Prepared {
     caller.may(Permission::topic(Operation::Create, &request.name))?;
     let id = request_id(request.request_id.as_deref())?;
-    let replicas = if request.replicas == 0 { catalogue.replicas_default() } else { request.replicas };
-    let settings = TopicSettings::requested(&request.config, replicas, catalogue.level()).map_err(refuse_setting)?;
+    let parse =
+        |replicas| TopicSettings::requested(&request.config, replicas, catalogue.level()).map_err(refuse_setting);
+    // The catalogue adds the defaults itself. Two checks here need to know them beforehand.
+    let (name, replicas) = (request.name.clone(), request.replicas);
+    let whole =
+        catalogue.with_defaults(&CreateTopic { name, replicas, settings: Some(parse(1)?), ..Default::default() });
+    let mut settings = parse(if whole.replicas == 0 { catalogue.replicas_default() } else { whole.replicas })?;
+    if whole.settings.is_some_and(|whole| whole.remote_storage()) && !settings.remote_storage() {
+        settings.set(REMOTE_STORAGE, "true").map_err(refuse_setting)?;
+    }
     let create = CreateTopic {
         name: request.name,
         partitions: request.partitions,

@@ -53,6 +53,7 @@ impl ServeArgs {
         let merged = ServeArgs {
             dev: self.dev.or(file.dev),
             create_topics: self.create_topics.or(file.create_topics),
+            topic_defaults: self.topic_defaults.or(file.topic_defaults),
             name: self.name.or(file.name),
             data_dir: self.data_dir.or(file.data_dir),
             listen: self.listen.or(file.listen),
@@ -202,7 +203,7 @@ mod tests {
     fn what_is_wrong_is_named() {
         for (text, says) in [
             ("listne = 'a:1'", "there is no setting listne; did you mean listen?"),
-            ("nonsense = 1", "there is no setting nonsense; valid settings are name, data_dir"),
+            ("nonsense = 1", "there is no setting nonsense; valid settings are dev, name, data_dir"),
             ("config = 'x'", "there is no setting config"),
             ("shards = 99", "shards is \"99\"; it must be a number from 1 to 64"),
             ("insecure = 'perhaps'", "insecure is \"perhaps\"; it must be true or false"),

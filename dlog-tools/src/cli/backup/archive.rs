@@ -3,6 +3,7 @@
 //! ```text
 //! cluster.json                 the source cluster, and what belongs to the backup
 //! groups.json                  the committed offsets of consumer groups
+//! defaults.json                the defaults of new topics, if the cluster has had any
 //! users.json                   users, their grants and quotas
 //! topics/NAME/topic.json       settings, and the valid length of each file below
 //! topics/NAME/PARTITION.batches   Kafka record batches, byte for byte as in the cluster
@@ -13,6 +14,7 @@
 
 pub mod batches;
 mod contents;
+pub mod defaults;
 pub mod gaps;
 pub mod groups;
 pub mod new_backup;

@@ -132,6 +132,7 @@ impl Backup {
         self.archive.note_offset_logs(&saved, groups.lacking.as_ref(), sees_all);
         if self.args.topic.is_empty() {
             self.archive.back_up_users(&self.source.client, self.source.users()).await?;
+            self.archive.back_up_defaults(self.source.defaults().await)?;
         }
         self.archive.finish(&saved, &results.deleted)?;
 

@@ -110,6 +110,7 @@ impl Restore {
             }
         }
         users::restore(&self.client, std::mem::take(&mut survey.users), self.args.dry_run).await?;
+        super::archive::defaults::restore(&self.client, &survey.defaults, self.args.dry_run).await?;
         report::print(&self.args, &plans, &survey)?;
         report::print_damage(&survey);
         match survey.problems() {

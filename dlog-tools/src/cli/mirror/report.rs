@@ -161,7 +161,7 @@ pub fn print_check(output: Output, checked: &Checked) -> anyhow::Result<Exit> {
         }
         if !commands.is_empty() {
             text += &format!(
-                "\nThese commands give dlog the source's users, permissions and quotas:\n\n{}\n",
+                "\nThese commands give dlog the source's users, permissions, quotas and defaults:\n\n{}\n",
                 commands.join("\n")
             );
         }

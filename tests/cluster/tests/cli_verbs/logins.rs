@@ -107,6 +107,7 @@ const REMOTE: &[&str] = &[
     "cluster status",
     "cluster health",
     "cluster bundle ./bundle.tar.gz",
+    "cluster defaults",
     "cluster finish-upgrade",
     "cluster open --dry-run",
     "bench produce --duration 100ms --warm-up 0s",

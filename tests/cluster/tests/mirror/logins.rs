@@ -50,7 +50,8 @@ fn a_standby_logs_in_by_either_file_and_takes_over_from_a_lost_source() {
     assert_eq!(codes(&mirror("promote --topic t", &blind).expect_code(11)), ["groups_hidden"]);
     assert_eq!(codes(&mirror("promote --topic t --group g", &blind).expect_code(11)), ["group_failed"]);
     let checked = mirror("check", &java).expect_code(10);
-    assert_eq!(codes(&checked), ["topics_hidden", "unreadable", "access_unknown", "access_unknown", "access_unknown"]);
+    let access = "access_unknown";
+    assert_eq!(codes(&checked), ["topics_hidden", "unreadable", access, access, access, "defaults_unknown"]);
 
     // The same address, in a form that the certificate doesn't list.
     let other_name = librdkafka.replace("127.0.0.1", "[::ffff:127.0.0.1]");

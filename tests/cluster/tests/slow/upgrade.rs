@@ -157,6 +157,8 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
     });
     assert_eq!(warnings(&cluster), ["upgrade_unfinished"]);
     administer(&cluster, "upgraded");
+    let set_defaults = ["cluster", "defaults", "--config", "retention.ms=7d"];
+    cluster.dlog(set_defaults).run().expect_code(1).expect_says(&["finish-upgrade"]);
     tier_more(&cluster, &input, 1, &old);
     let plan = cluster.dlog(["cluster", "finish-upgrade", "--dry-run", "-o", "json"]).ok().json();
     let version = env!("CARGO_PKG_VERSION");
@@ -188,6 +190,7 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
     assert_eq!(warnings(&cluster), [""; 0]);
     cluster.dlog(["cluster", "finish-upgrade"]).ok().expect_says(&["no upgrade to finish"]);
     assert_refused(&mut cluster, &old);
+    cluster.dlog(set_defaults).ok();
     tier_more(&cluster, &input, 3, &old);
 
     let produced = producing.finish(Duration::from_secs(300));

@@ -97,6 +97,14 @@ impl Source {
         }
     }
 
+    /// The defaults of new topics.
+    pub async fn defaults(&self) -> anyhow::Result<dlog_client::v1::TopicDefaults> {
+        match &self.survivor {
+            Some(survivor) => survivor.defaults().await,
+            None => self.client.admin().topic_defaults().await.context("can't read the defaults of new topics"),
+        }
+    }
+
     /// As [`Source::topics`], with more about each, for a backup of `wanted` of them.
     pub async fn survey(&self, wanted: usize) -> anyhow::Result<BTreeMap<String, SourceTopic>> {
         if let Some(survivor) = &self.survivor {

@@ -140,6 +140,14 @@ impl Survivor {
         self.ask("users", v1::DescribeAccessRequest {}, call).await
     }
 
+    /// The defaults of new topics, as the node knows them.
+    pub async fn defaults(&self) -> anyhow::Result<v1::TopicDefaults> {
+        let call =
+            |channel, request| async move { services::defaults_client(channel).describe_defaults(request).await };
+        let answer = self.call(v1::DescribeDefaultsRequest { local: true }, call).await;
+        answer.with_context(|| format!("can't read the defaults of {}", self.name))
+    }
+
     /// The present offsets of the node's replica of a partition.
     pub async fn offsets(&self, topic: TopicId, partition: u32) -> anyhow::Result<PartitionOffsets> {
         let topic = Some((&TopicRef::Id(topic)).into());
@@ -165,17 +173,27 @@ impl Survivor {
         message: M,
         call: impl Fn(Channel, Request<M>) -> F,
     ) -> anyhow::Result<T> {
-        let (name, mut retry) = (&self.name, Retry::new(self.timeout));
+        let name = &self.name;
+        self.call(message, call).await.map_err(|error| {
+            if error.code() == ErrorCode::Unsupported {
+                anyhow!("node {name} runs an older version; start it with this one, on the same data directory")
+            } else {
+                anyhow!("can't read the {what} of {name}: {error}")
+            }
+        })
+    }
+
+    async fn call<M: Clone, T, F: Future<Output = Result<Response<T>, Status>>>(
+        &self,
+        message: M,
+        call: impl Fn(Channel, Request<M>) -> F,
+    ) -> Result<T, Error> {
+        let mut retry = Retry::new(self.timeout);
         loop {
             match with_timeout(call(self.channel.clone(), self.client.direct().request(message.clone()))).await {
                 Ok(answer) => return Ok(answer.into_inner()),
-                Err(error) if error.code() == ErrorCode::Unsupported => {
-                    bail!("node {name} runs an older version; start it with this one, on the same data directory")
-                }
-                Err(error) => retry
-                    .wait(error)
-                    .await
-                    .map_err(|error: Error| anyhow!("can't read the {what} of {name}: {error}"))?,
+                Err(error) if error.code() == ErrorCode::Unsupported => return Err(error),
+                Err(error) => retry.wait(error).await?,
             }
         }
     }

@@ -294,6 +294,7 @@ impl TopicPlan {
         for (key, value) in [
             ("retention.ms", unfinished_ms(self.keeps_offsets)),
             ("retention.bytes", "unlimited"),
+            // By this value the cluster knows that the topic takes none of its defaults.
             ("min.compaction.lag.ms", UNFINISHED_MS),
             ("timestamp.type", "create"),
             ("max.batch.bytes", &max_batch_bytes),

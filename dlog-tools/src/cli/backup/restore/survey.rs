@@ -2,6 +2,7 @@
 
 use super::packing::Repacker;
 use crate::cli::backup::archive::batches::{BatchReader, Damage, Extent};
+use crate::cli::backup::archive::defaults::Defaults;
 use crate::cli::backup::archive::groups::{CommittedOffset, GroupFile};
 use crate::cli::backup::archive::users::UserFile;
 use crate::cli::backup::archive::{Archive, BadFile, TopicFile};
@@ -23,6 +24,8 @@ pub struct Inventory {
     pub groups: Vec<GroupFile>,
     /// The users, unless topics were named.
     pub users: Vec<UserFile>,
+    /// The defaults of new topics, unless topics were named.
+    pub defaults: Defaults,
     /// JSON files that are damaged or missing.
     pub bad_files: Vec<BadFile>,
     /// Files of batches that are damaged or missing.
@@ -54,6 +57,7 @@ impl Inventory {
         survey.groups = survey.intact(archive.groups())?.unwrap_or_default();
         if named.is_empty() {
             survey.users = survey.intact(archive.users())?.unwrap_or_default();
+            survey.defaults = survey.intact(archive.defaults())?.unwrap_or_default();
         }
         survey.find_missing_partitions(archive);
         survey.survivors = survey.topics.iter().flat_map(|topic| topic.survivors.iter().cloned()).collect();

@@ -1,0 +1,57 @@
+//! Reads and changes the cluster's defaults for new topics, for every protocol.
+
+use super::{COMMAND_TIMEOUT, barrier, batch, refuse_setting, request_id};
+use crate::auth::{Caller, Permission};
+use crate::base::errors::invalid_argument;
+use crate::state::context::NodeContext;
+use dlog_core::{ErrorDetail, ErrorReason};
+use dlog_protocol::v1;
+use dlog_replication::command::SetTopicDefaults;
+use dlog_replication::{Catalogue, CommandBody};
+use std::sync::Arc;
+
+/// # Errors
+/// Those of group 0, unless the request is local.
+pub async fn describe(
+    context: &Arc<NodeContext>,
+    request: v1::DescribeDefaultsRequest,
+) -> Result<v1::TopicDefaults, ErrorDetail> {
+    if !request.local {
+        barrier(context, COMMAND_TIMEOUT).await?;
+    }
+    Ok(message(&context.catalogue()))
+}
+
+/// # Errors
+/// If no topic could be created with the new defaults, or the upgrade isn't finished; those of group 0.
+pub async fn alter(
+    context: &Arc<NodeContext>,
+    caller: &Caller,
+    request: v1::AlterDefaultsRequest,
+) -> Result<v1::TopicDefaults, ErrorDetail> {
+    caller.may(Permission::OPERATOR)?;
+    if request.config.is_empty() {
+        return Ok(message(&context.catalogue()));
+    }
+    let id = request_id(request.request_id.as_deref())?;
+    let set = SetTopicDefaults::requested(&request.config).map_err(refuse_setting)?;
+    // This node may not know yet of a new node, or of the end of an upgrade.
+    barrier(context, COMMAND_TIMEOUT).await?;
+    let nodes = context.catalogue().nodes().filter(|info| info.takes_replicas()).count();
+    let refused = |text: String| Err(invalid_argument(text).with_reason(ErrorReason::InvalidSetting));
+    if let Some(replicas) = set.replicas.filter(|replicas| *replicas as usize > nodes) {
+        return refused(format!("replicas can't be {replicas}: only {nodes} nodes take replicas"));
+    }
+    if set.settings.remote_storage() && context.config.tier.is_none() {
+        return refused("remote.storage.enable can't be true: start the nodes with --tier first".to_owned());
+    }
+    let commands = vec![Ok((id, CommandBody::SetTopicDefaults(set)))];
+    let (outcomes, after) = batch::run(context, caller, commands, request.dry_run).await;
+    batch::only(outcomes)?;
+    Ok(message(&after))
+}
+
+fn message(catalogue: &Catalogue) -> v1::TopicDefaults {
+    let defaults = catalogue.topic_defaults().cloned().unwrap_or_default();
+    v1::TopicDefaults { config: defaults.listed(), notes: defaults.settings.notes() }
+}

@@ -1,0 +1,96 @@
+//! The cluster's defaults go into new topics, and never into existing ones or copies.
+
+use crate::gaps::run;
+use crate::tier;
+use dlog_cluster_tests::http::Http;
+use dlog_cluster_tests::{Cluster, Turn, wait};
+use serde_json::{Value, json};
+
+fn defaults(cluster: &Cluster) -> Value {
+    run(cluster, "cluster defaults -o json --timeout 60s").json()["config"].take()
+}
+
+/// A topic's partitions, replicas, `retention.ms` and `segment.bytes`.
+fn shape(cluster: &Cluster, topic: &str) -> Value {
+    let it = wait::until_ok("the topic is known", wait::LONG, || cluster.try_describe(topic));
+    let count = |list: &Value| list.as_array().map(Vec::len);
+    let [retention, segment] = ["retention.ms", "segment.bytes"].map(|key| &it["config"][key]);
+    json!([count(&it["partitions"]), count(&it["partitions"][0]["replicas"]), retention, segment])
+}
+
+#[test]
+fn every_way_to_create_a_topic_takes_them() {
+    let turn = Turn::take("defaults");
+    let first = "num.partitions=2,replicas=1,log.retention.hours=3,segment.bytes=1MiB";
+    let flags = ["--auto-create-topics", "--create-topics", "declared", "--topic-defaults", first];
+    let mut cluster = Cluster::start_with(&turn, 3, &flags);
+    run(&cluster, "topic create asked _schemas");
+    run(&cluster, "kv create table");
+    cluster.dlog(["produce", "used"]).stdin("one\n").ok();
+    let body = r#"{"name":"posted"}"#;
+    Http::to(&cluster.nodes[0]).ask("POST /v1/topics", "Content-Type: application/json\r\n", body).json(201);
+
+    run(&cluster, "cluster defaults --config retention.ms=1s --config replicas=");
+    run(&cluster, "cluster defaults --config partitions=9 --dry-run");
+    for (pair, says) in [("replicas=4", "3 nodes"), ("remote.storage.enable=true", "--tier")] {
+        cluster.dlog(["cluster", "defaults", "--config", pair]).run().expect_code(1).expect_says(&[says]);
+    }
+    cluster.nodes.iter_mut().for_each(|node| node.kill());
+    cluster.nodes.iter_mut().for_each(|node| node.start());
+    cluster.nodes.iter_mut().for_each(|node| node.wait_ready());
+    assert!(cluster.nodes[0].stderr().contains("--topic-defaults is ignored"));
+    assert_eq!(defaults(&cluster), json!({"partitions": "2", "retention.ms": "1000", "segment.bytes": "1048576"}));
+
+    run(&cluster, "topic create later --partitions 1 --timeout 60s");
+    assert_eq!(shape(&cluster, "later"), json!([1, 3, "1000", "1048576"]));
+    for topic in ["declared", "asked", "used", "posted"] {
+        assert_eq!(shape(&cluster, topic), json!([2, 1, "10800000", "1048576"]), "{topic}");
+    }
+    for topic in ["_schemas", "table"] {
+        assert_eq!(shape(&cluster, topic), json!([1, 3, "unlimited", "67108864"]), "{topic}");
+    }
+    cluster.finish();
+}
+
+#[test]
+fn copies_take_none_and_backups_and_checks_carry_them() {
+    let turn = Turn::take("defaults-copies");
+    let [source, target] = ["source", "target"].map(|name| Cluster::start_in(&turn.dir().join(name), 1, &[]));
+    run(&source, "topic create restored");
+    run(&source, "cluster defaults --config partitions=3 --config retention.ms=1d");
+    let remove_all = "cluster defaults --config partitions= --config retention.ms= --config segment.bytes=";
+    for (name, flags) in [("whole", &[][..]), ("survivor", &["--node", "n1"])] {
+        let folder = turn.dir().join(name);
+        source.dlog(["cluster", "backup"]).args([&folder]).args(flags).ok();
+        let restore = || target.dlog(["cluster", "restore"]).args([&folder]).ok();
+        run(&target, "cluster defaults --config retention.ms=1 --config segment.bytes=1MiB");
+        restore().expect_says(&["the cluster has its own", "--config partitions=3"]);
+        assert_eq!(shape(&target, "restored"), shape(&source, "restored"));
+        run(&target, remove_all);
+        restore();
+        assert_eq!(defaults(&target), defaults(&source));
+        run(&target, "topic delete restored --yes");
+    }
+    run(&target, "cluster defaults --config segment.bytes=1MiB");
+    run(&target, &format!("mirror run --once --source {}", source.servers()));
+    assert_eq!(shape(&target, "restored"), shape(&source, "restored"));
+
+    run(&target, remove_all);
+    let checked = run(&target, &format!("mirror check -o json --source {}", source.servers())).json();
+    run(&target, checked["commands"][0].as_str().and_then(|line| line.strip_prefix("dlog ")).expect("a command"));
+    assert_eq!(defaults(&target), defaults(&source));
+    [source, target].into_iter().for_each(Cluster::finish);
+}
+
+#[test]
+fn a_default_tiers_the_first_topic_and_spares_compacted_ones() {
+    let turn = Turn::take("defaults-tier");
+    let cluster = Cluster::start_closed(turn.dir(), 1, &tier::flags(&tier::Folder::new(turn.dir()).url()));
+    run(&cluster, "cluster defaults --config remote.storage.enable=true");
+    for (topic, policy, is_tiered) in [("compacted", "compact", "false"), ("tiered", "delete", "true")] {
+        run(&cluster, &format!("topic create {topic} --config cleanup.policy={policy}"));
+        assert_eq!(cluster.describe(topic)["config"]["remote.storage.enable"], is_tiered);
+    }
+    assert!(run(&cluster, "audit").text().contains("defaults of topics: remote.storage.enable=true"));
+    cluster.finish();
+}

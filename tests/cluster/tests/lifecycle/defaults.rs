@@ -1,0 +1,23 @@
+//! Defaults for new topics outlast kills, and leave the existing topics and their copies alone.
+
+use super::life::Life;
+use super::{backup, nodes};
+use serde_json::json;
+
+/// They would delete every record. The cluster of the restores keeps them from then on.
+pub fn set_short_retention(life: &mut Life) {
+    life.some_topic();
+    life.start_all();
+    life.step("cluster defaults --config retention.ms=1 --config partitions=2 --timeout 60s".into());
+    nodes::kill_all(life);
+    life.step("topic create brief --timeout 60s".into());
+    assert_eq!(life.cluster().describe("brief")["config"]["retention.ms"], "1");
+    life.step("topic delete brief --yes".into());
+    backup::back_up(life);
+    backup::restore(life);
+    if let Some(second) = &life.backup.second {
+        let restored = second.dlog(["cluster", "defaults", "-o", "json"]).ok().json();
+        assert_eq!(restored["config"], json!({"partitions": "2", "retention.ms": "1"}));
+    }
+    life.step("cluster defaults --config retention.ms= --config partitions=".into());
+}
