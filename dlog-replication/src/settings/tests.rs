@@ -209,6 +209,7 @@ fn an_error_names_the_key_as_given_and_the_range() {
     }
     for value in ["-2", "18446744073709551615", "1w", "1GiB", "1.5h", "forever"] {
         let said = said(&format!("retention.ms={value}"));
+        assert!(said.contains("ms, s, m, h or d"), "{said}");
         assert!(said.ends_with("or unlimited; it takes effect from 1ms to 36500d"), "{said}");
     }
     for pair in ["delete.retention.ms=unlimited", "segment.ms=0", "min.cleanable.dirty.ratio=NaN", "preallocate=1"] {

@@ -79,7 +79,9 @@ impl Number {
     fn allowed(&self) -> String {
         let (kind, bare, units): (_, _, &[(i64, &str)]) = match self.unit {
             Unit::Bytes => ("a size", "", &[(1 << 50, "PiB"), (1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")]),
-            Unit::Milliseconds => ("a time", " (a bare number is milliseconds)", &[(86_400_000, "d"), (1, "ms")]),
+            Unit::Milliseconds => {
+                ("a time", " (a whole number with ms, s, m, h or d, such as 7d)", &[(86_400_000, "d"), (1, "ms")])
+            }
             Unit::None => ("an integer", "", &[]),
         };
         let show = |number: i64| match units.iter().find(|(size, _)| number > 0 && number % size == 0) {

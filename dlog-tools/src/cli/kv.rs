@@ -139,7 +139,13 @@ fn bytes(check: fn(&[u8]) -> Result<(), String>) -> impl TypedValueParser<Value 
 impl TableArgs {
     async fn open(&self) -> anyhow::Result<Table> {
         let (client, name) = (self.client.connect().await?, self.name.as_str());
-        let table = similar::explain(&client.admin(), name, client.table(name).await).await;
+        let table = client.table(name).await;
+        if table.as_ref().is_err_and(|error| error.code() == dlog_client::ErrorCode::UnknownTopic) {
+            // The usual advice would create a topic that is no table.
+            let other = similar::topic(&client.admin(), name).await.map(|other| format!("; did you mean {other}?"));
+            let create = dlog_core::text::command("dlog kv create", &[name], "");
+            anyhow::bail!("unknown_topic: there is no table {name}{}\nnext: {create}", other.unwrap_or_default());
+        }
         table.with_context(|| format!("can't open table {name}"))
     }
 }

@@ -14,10 +14,15 @@ pub async fn explain<T>(admin: &Admin, name: &str, result: Result<T, Error>) -> 
         Err(error) if error.code() == ErrorCode::UnknownTopic => error,
         result => return result,
     };
-    let topics = tokio::time::timeout(CHECK_TIMEOUT, admin.list_topics()).await;
-    let names: Vec<String> = topics.ok().and_then(Result::ok).unwrap_or_default().into_iter().map(|t| t.name).collect();
-    let Some(other) = closest(name, &names) else { return Err(error) };
+    let Some(other) = topic(admin, name).await else { return Err(error) };
     let mut detail = error.detail().clone();
     detail.message = format!("{}; did you mean {other}?", detail.message);
     Err(detail.into())
+}
+
+/// The topic whose name is most like this one.
+pub async fn topic(admin: &Admin, name: &str) -> Option<String> {
+    let topics = tokio::time::timeout(CHECK_TIMEOUT, admin.list_topics()).await.ok()?.ok()?;
+    let names = Vec::from_iter(topics.into_iter().map(|topic| topic.name));
+    closest(name, &names).map(str::to_owned)
 }

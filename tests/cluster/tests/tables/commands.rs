@@ -46,7 +46,7 @@ pub fn refusals(cluster: &Cluster) {
     fails(cluster, "kv watch t --from 0:99", 1, "no valid offset");
     fails(cluster, "kv watch t --from 0:1,*@999", 1, "another table");
     fails(cluster, "kv put plain k v", 1, "not a table");
-    fails(cluster, "kv put missing k v", 1, "no topic");
+    fails(cluster, "kv put missing k v", 1, "next: dlog kv create missing");
     fails(cluster, "topic alter t --partitions 2", 11, "is a table");
     fails(cluster, "topic trim t --to latest --yes", 11, "is a table");
     fails(cluster, "topic alter t --config cleanup.policy=compact,delete", 1, "needs cleanup.policy=compact");
