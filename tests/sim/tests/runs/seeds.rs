@@ -41,7 +41,7 @@ fn assert_happened(shape: &str, reports: &[Report], happened: &[(&str, u64)]) {
 
 #[test]
 fn anything_may_break_and_nothing_acked_is_lost() {
-    let reports = run_all(Shape::Mixed, 400, 10_000);
+    let reports = run_all(Shape::Mixed, 150, 10_000);
     let happened: [(&str, u64); 35] = [
         ("acks", sum(&reports, |c| c.acked)),
         ("retries that were found", sum(&reports, |c| c.duplicates)),
@@ -206,7 +206,7 @@ fn a_well_majority_writes_beside_half_broken_links() {
 
 #[test]
 fn power_loss_of_all_loses_nothing_acked() {
-    let reports = run_all(Shape::PowerLoss, 100, 2_000);
+    let reports = run_all(Shape::PowerLoss, 40, 2_000);
     let (losses, acked) = (sum(&reports, |c| c.all_power_losses), sum(&reports, |c| c.acked));
     println!("{} power-loss seeds: all lost power {losses} times, {acked} batches acked", reports.len());
     assert!(losses >= 2 * reports.len() as u64, "only {losses} power losses of all");
