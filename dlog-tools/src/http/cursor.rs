@@ -124,7 +124,7 @@ impl Cursor {
             self.unread.start
         };
         let _ =
-            admin.read_stored_batches(&options.topic, self.partition, first..first + 1, 1, &Selection::default()).await;
+            admin.read_stored_batches(&options.topic, self.partition, first..first + 1, 1, &options.selection).await;
     }
 
     /// Reads the next batches.

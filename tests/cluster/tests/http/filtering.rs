@@ -56,7 +56,8 @@ fn pages_and_exports(node: &Node) {
     let all = page(node, WHERE);
     assert_eq!(keys(&all["records"]), matches);
     assert_eq!(all["searched"], json!({"records": 2000, "until": TIME + 1998, "complete": true}));
-    assert_eq!(sent() - before, 20.0, "the leader sends only the matches");
+    // After a slow fetch, a page reads ahead in the other partitions, and so reads some twice.
+    assert!((20.0..=40.0).contains(&(sent() - before)), "the leader sends only the matches");
 
     let newest = page(node, &format!("{WHERE}&newest=3"));
     assert_eq!(keys(&newest["records"]), [1998, 1898, 1798]);
