@@ -16,7 +16,7 @@ impl Admin {
     pub async fn topic_defaults(&self) -> Result<v1::TopicDefaults, Error> {
         let request = v1::DescribeDefaultsRequest::default();
         ask!(self, "reading the defaults", Retry::Always, defaults_client.describe_defaults(request))
-            .map_err(of_old_node)
+            .map_err(|error| of_old_node(error.of_read()))
     }
 
     /// Changes the defaults of `partitions`, `replicas` or topic settings, and returns all of them. An

@@ -171,7 +171,8 @@ mod tests {
             assert_eq!((info.partitions, info.replicas), if gained.is_empty() { (1, 3) } else { (4, 2) }, "{name}");
         }
         let before = Vec::from_iter(catalogue.topics().cloned());
-        set(&mut catalogue, "retention.ms=1 partitions= replicas=default retention.discard=").expect("valid");
+        set(&mut catalogue, "retention.ms=1 log.retention.hours=5 partitions= replicas=default retention.discard=")
+            .expect("valid");
         assert_eq!(Vec::from_iter(catalogue.topics().cloned()), before);
         let loaded = Catalogue::load(catalogue.applied(), catalogue.entries()).expect("its own entries");
         let left = TopicDefaults { settings: settings("retention.ms=1 retention.bytes=1MiB"), ..Default::default() };
@@ -183,7 +184,7 @@ mod tests {
         let mut catalogue = cluster(&["", "", ""]);
         for (pairs, says) in [
             ("partitions=0", "from 1 to"),
-            ("log.retention.hours=1 retention.ms=1", "twice"),
+            ("log.retention.ms=1 retention.ms=1", "twice"),
             ("log.retention.hours=1h", "an integer"),
             ("kv.partitioner=murmur2 cleanup.policy=compact", "can't have a default"),
             ("mirror.source=other/id", "can't have a default"),

@@ -4,10 +4,11 @@ use crate::settings::{Setting, SettingChanges, SettingError, TopicSettings};
 use dlog_core::limits::{PARTITIONS_PER_TOPIC_MAX, REPLICAS_PER_PARTITION_MAX};
 use std::collections::BTreeMap;
 
-/// Kafka's broker settings that give a time in another unit, with that unit's milliseconds.
+/// Kafka's broker settings that give a time in another unit, with that unit's milliseconds. The finer
+/// units come first.
 const IN_OTHER_UNITS: [(&str, &str, i64); 3] = [
-    ("log.retention.hours", "retention.ms", 3_600_000),
     ("log.retention.minutes", "retention.ms", 60_000),
+    ("log.retention.hours", "retention.ms", 3_600_000),
     ("log.roll.hours", "segment.ms", 3_600_000),
 ];
 
@@ -46,18 +47,20 @@ impl SetTopicDefaults {
     /// [`SettingError`] for the first one that is refused.
     pub fn requested(config: &BTreeMap<String, String>) -> Result<SetTopicDefaults, SettingError> {
         let mut normal = BTreeMap::new();
-        for (key, value) in config {
+        let value_of = |key: &str| config.get(key).map(|value| if value == "default" { "" } else { value });
+        for key in config.keys().filter(|key| IN_OTHER_UNITS.iter().all(|(other, ..)| other != key)) {
             let name = SetTopicDefaults::name_of(key).ok_or_else(|| SettingError::Unknown { key: key.clone() })?;
-            let value = match IN_OTHER_UNITS.iter().find(|(other, ..)| other == key) {
-                _ if matches!(value.as_str(), "" | "default") => String::new(),
-                Some((.., unit)) => match value.parse::<i32>().map_err(|_| refused(key, value, "an integer"))? {
-                    ..0 => "unlimited".to_owned(),
-                    count => (i64::from(count) * unit).to_string(),
-                },
-                None => value.clone(),
-            };
-            if normal.insert(name.to_owned(), value).is_some() {
+            if normal.insert(name.to_owned(), value_of(key).unwrap_or_default().to_owned()).is_some() {
                 return Err(SettingError::Twice { key: name.to_owned() });
+            }
+        }
+        for (key, name, unit) in IN_OTHER_UNITS {
+            let Some(value) = value_of(key) else { continue };
+            // As in Kafka, the finest unit wins.
+            let ms = normal.entry(name.to_owned()).or_default();
+            if ms.is_empty() && !value.is_empty() {
+                let count = value.parse::<i32>().map_err(|_| refused(key, value, "an integer"))?;
+                *ms = if count < 0 { "unlimited".to_owned() } else { (i64::from(count) * unit).to_string() };
             }
         }
         let mut count = |key: &str, most: u32| match normal.remove(key) {

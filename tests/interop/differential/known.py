@@ -190,9 +190,9 @@ TOPICS = [
     ),
     Known(
         "Groups and brokers have fewer settings that can be changed.",
-        "A group has `consumer.session.timeout.ms` and those of queues. A broker has the defaults of topics, which hold "
-        "for the whole cluster and are copied into new topics, so a change leaves existing ones as they are. Loggers "
-        "and client metrics have none, and ListConfigResources is missing.",
+        "A group has `consumer.session.timeout.ms` and those of queues. A broker has the defaults of topics, which "
+        "hold for the whole cluster and are copied into new topics, so a change leaves existing ones as they are. "
+        "Loggers and client metrics have none, and ListConfigResources is missing.",
         "configs.describe/(loggers|client metrics)/*/ErrorCode: 0 -> 42",
         "cluster.versions/all/ApiKeys/ListConfigResources: * -> absent",
     ),

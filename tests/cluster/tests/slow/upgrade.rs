@@ -120,6 +120,13 @@ fn tier_more(cluster: &Cluster, input: &Input, step: usize, old: &Path) {
     assert!(read.stdout == input.part(0..end).bytes(), "other records after step {step}");
 }
 
+/// It asks for things that old nodes don't have.
+fn back_up_with_new_command(cluster: &Cluster, dir: &Path) {
+    for (folder, flags) in [("backup", &[][..]), ("survivor", &["--node", "n1"])] {
+        Verb::new(&cluster.servers(), ["cluster", "backup"]).args([dir.join(folder)]).args(flags).ok();
+    }
+}
+
 /// The third node can't start with the old version, and then starts with the new one again.
 fn assert_refused(cluster: &mut Cluster, old: &Path) {
     let node = &mut cluster.nodes[2];
@@ -145,6 +152,7 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
     cluster.create_topic(TOPIC, 6, &["--replicas", "3"]);
     tier::create_topic(&cluster, TIERED, 1, &[]);
     tier_more(&cluster, &input, 0, &old);
+    back_up_with_new_command(&cluster, turn.dir());
     let before = level(&cluster);
     let mut producing = Producing::flights(&cluster, TOPIC, &input, input.len() / 40, &["--timeout", "2m"]);
 
