@@ -162,9 +162,8 @@ impl Starting {
             listener: 0,
             has_declared_topics: Arc::default(),
         });
-        let (peers, own_address) = (PeerTable::new(boots::load(&disk, "")?), context.config.peer_advertise.clone());
-        let hello = HelloCheck::new(identity, own_address, peers, disk.clone(), threads.handles(), threads.synced());
-        let hello = Arc::new(hello);
+        let (peers, own) = (PeerTable::new(boots::load(&disk, "")?), context.config.peer_advertise.clone());
+        let hello = Arc::new(HelloCheck::new(identity, own, peers, disk.clone(), threads.handles(), threads.synced()));
         let meet = Arc::new(meet_peers(&context, &book, &hello, &outboxes));
         let _ = formed.set(Formed::new(Arc::clone(&context), Arc::clone(&hello), greeter(&book, &meet)));
         book.nodes().into_iter().for_each(|node| meet(node));

@@ -253,7 +253,7 @@ fn check_node(info: &NodeInfo, report: Option<&NodeReport>, reasons: &mut Reason
             false => "the node is part of the cluster but has never registered".to_owned(),
         };
         let named = text::flag("--name", name);
-        let next = format!("start it again (dlog serve {named} with its data directory), or check its log");
+        let next = format!("start it again (dlog serve {named} with all its usual settings), or check its log");
         reasons.add(Reason::new("node_down", name, detail, next));
         return;
     };

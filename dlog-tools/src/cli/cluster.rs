@@ -10,15 +10,18 @@ use super::args::{TIMEOUT_DEFAULT, WAIT_DEFAULT};
 use super::{ClientArgs, Output, access, runtime};
 use crate::cli::backup::create;
 use crate::cli::backup::restore;
+use crate::cli::local_node::LocalNode;
 use crate::format::exit::Exit;
 use crate::format::{out, show};
 use anyhow::Context;
 use dlog_client::v1::HealthResponse;
 use dlog_client::{Client, ErrorCode};
-use dlog_core::text::escape_lines;
+use dlog_core::text::{escape, escape_lines};
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
+/// How long `health` tries each advertised address.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Pause between two checks of `--wait`.
 const WAIT_INTERVAL: Duration = Duration::from_millis(250);
 /// Pause between two checks of `-w`.
@@ -122,7 +125,28 @@ async fn health(args: HealthArgs) -> anyhow::Result<Exit> {
     } else {
         out::print(&show::cluster::health_text(&health))?;
     }
-    Ok(if health.healthy { Exit::Done } else { Exit::Unhealthy })
+    if !health.healthy {
+        return Ok(Exit::Unhealthy);
+    }
+    warn_of_unreachable(&health).await;
+    Ok(Exit::Done)
+}
+
+/// The nodes can try their addresses only from their own network.
+async fn warn_of_unreachable(health: &HealthResponse) {
+    // In a node's container, its own address may be a port of the host.
+    let own = LocalNode::find().map(|node| node.advertised).unwrap_or_default();
+    let mut tries = tokio::task::JoinSet::new();
+    for node in health.nodes.iter().filter(|node| node.alive && !own.contains(&node.address)).cloned() {
+        tries.spawn(async move {
+            let connected = tokio::time::timeout(CONNECT_TIMEOUT, dlog_protocol::names::connect(&node.address)).await;
+            if let Err(why) = connected.unwrap_or_else(|_| Err(std::io::ErrorKind::TimedOut.into())) {
+                let (name, address) = (escape(&node.name), escape(&node.address));
+                out::note(format!("warning: clients on this machine can't connect to {name} at {address}: {why}"));
+            }
+        });
+    }
+    tries.join_all().await;
 }
 
 /// It asks for nothing else first, since a node that has just started holds other requests.

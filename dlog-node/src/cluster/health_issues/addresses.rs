@@ -2,17 +2,18 @@
 
 use crate::base::certificates::Certificates;
 use crate::base::config::NodeConfig;
-use crate::base::listen_on::host_of;
+use crate::base::listen_on::{ListenOn, host_of, is_local};
 use crate::state::context::NodeContext;
 use dlog_core::text;
 use dlog_protocol::v1::NodeTrouble;
 use dlog_replication::Catalogue;
+use dlog_replication::catalogue::NodeInfo;
 use std::net::IpAddr;
 
 pub fn issues(context: &NodeContext) -> impl Iterator<Item = NodeTrouble> {
     let (config, catalogue) = (&context.config, context.catalogue());
     let uncertified = context.auth.certificates().and_then(|certificates| uncertified(config, &certificates));
-    let all = [alone(config, &catalogue), fewer_listeners(config, &catalogue), ambiguous(config, &catalogue)];
+    let all = [alone(config, &catalogue), different_listeners(config, &catalogue), ambiguous(config, &catalogue)];
     all.into_iter().chain([uncertified, missing_topics(context)]).flatten()
 }
 
@@ -56,24 +57,50 @@ pub fn uncertified(config: &NodeConfig, certificates: &Certificates) -> Option<N
     })
 }
 
-fn fewer_listeners(config: &NodeConfig, catalogue: &Catalogue) -> Option<NodeTrouble> {
-    let own = config.clients.len();
-    let mut others = catalogue.nodes().filter(|info| info.name != config.name);
-    let (other, address) = others.find_map(|info| Some((&info.name, info.client_addresses().nth(own)?)))?;
+fn different_listeners(config: &NodeConfig, catalogue: &Catalogue) -> Option<NodeTrouble> {
+    let own = Vec::from_iter(config.clients.iter().map(|client| client.advertise.as_str()));
+    let mut others = catalogue.nodes().filter(|info| info.name != config.name && info.is_registered());
+    let (other, listener) = others.find_map(|other| Some((other, first_mismatch(&own, other)?)))?;
     Some(NodeTrouble {
         code: "listeners_differ".into(),
         subject: config.name.clone(),
         detail: format!(
-            "it has fewer listeners than {other}, so clients of {} are sent to {}, which they may not reach",
-            text::escape(address),
-            text::escape(&config.clients[0].advertise)
+            "its listeners don't match those of {}, so clients of {} are sent to {}, which they may not reach",
+            other.name,
+            text::escape(other.client_address_at(listener)),
+            text::escape(own.get(listener).unwrap_or(&own[0]))
         ),
         next: "give every node a --listen and an --advertise for each network, in the same order".into(),
         warning: true,
     })
 }
 
-/// An address that doesn't lead to this node alone.
+/// The first listener of another node whose clients get an address of another network for this one.
+fn first_mismatch(own: &[&str], other: &NodeInfo) -> Option<usize> {
+    let is_remote = |address: &str| !is_local(host_of(address));
+    other.client_addresses().enumerate().position(|(listener, theirs)| {
+        let Some(ours) = own.get(listener) else { return true };
+        let is_swapped = port_of(ours) != port_of(theirs)
+            && own.iter().any(|address| port_of(address) == port_of(theirs))
+            && other.client_addresses().any(|address| port_of(address) == port_of(ours));
+        is_swapped || (!is_remote(ours) && is_remote(theirs) && is_remote(&other.peer_address))
+    })
+}
+
+fn port_of(address: &str) -> Option<u16> {
+    address.rsplit_once(':')?.1.parse().ok()
+}
+
+/// Whether an address is where this node listens for other nodes, or for probes.
+fn is_not_for_clients(config: &NodeConfig, address: &str) -> bool {
+    let has_port = |listen: &ListenOn| port_of(address) == Some(listen.port());
+    let is_for_probes = host_of(address) == host_of(&config.peer_advertise)
+        && config.ops_listen.as_ref().is_some_and(has_port)
+        && !config.clients.iter().any(|client| has_port(&client.listen));
+    address == config.peer_advertise || is_for_probes
+}
+
+/// An address that doesn't lead to this node's listener alone.
 fn ambiguous(config: &NodeConfig, catalogue: &Catalogue) -> Option<NodeTrouble> {
     config.clients.iter().enumerate().find_map(|(listener, client)| {
         let mut others = catalogue.nodes().filter(|info| info.name != config.name);
@@ -82,13 +109,16 @@ fn ambiguous(config: &NodeConfig, catalogue: &Catalogue) -> Option<NodeTrouble> 
             None if host_of(&client.advertise).parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified()) => {
                 "which clients on other machines can't connect to".to_owned()
             }
+            None if is_not_for_clients(config, &client.advertise) => {
+                format!("but its port for clients is {}", client.listen.port())
+            }
             None => return None,
         };
         Some(NodeTrouble {
             code: "address_ambiguous".into(),
             subject: config.name.clone(),
             detail: format!("it advertises {}, {what}", text::escape(&client.advertise)),
-            next: "restart it with an --advertise HOST:PORT that leads to this node alone".into(),
+            next: "restart it with an --advertise HOST:PORT that leads to this node's --listen".into(),
             warning: true,
         })
     })

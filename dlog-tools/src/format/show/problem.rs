@@ -88,7 +88,9 @@ pub fn next_command(code: ErrorCode) -> Option<&'static str> {
             "`dlog topic describe NAME` shows max.batch.bytes; `dlog topic alter NAME --config max.batch.bytes=8MiB` raises it"
         }
         ErrorCode::CorruptData => "stop the node that is named and run `dlog verify --data-dir DIR` on its data",
-        ErrorCode::WrongCluster => "give -s the address of a node of the cluster that you mean",
+        ErrorCode::WrongCluster => {
+            "give -s the address of a node of the cluster that you mean; if it is one, check its nodes' --advertise"
+        }
         ErrorCode::SingleNotAllowed => "`dlog serve --single` lets a single-node cluster accept records",
         ErrorCode::UnknownNode => "`dlog node list` shows the nodes",
         ErrorCode::UnknownGroup => "`dlog group list` shows the groups",

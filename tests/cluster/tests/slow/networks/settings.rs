@@ -55,23 +55,32 @@ fn listeners_that_do_not_fit_together_are_reported() {
     }
     let (mut machines, clients) = (Machines::new(Names::Ipv4), Clients { server: "db1:7411", certs: None });
     let flags = |n: usize, more: &str| {
-        let own = format!("--name n{n} --listen :7411 --advertise db{n}:7411 --peer-listen db{n}:7412");
+        let own = format!("--name n{n} --peer-listen db{n}:7412 --ops-listen db{n}:7413");
         format!("{own} --insecure --initial-cluster n1=db1:7412,n2=http://db2:7412 {more}")
     };
-    machines.start(1, &flags(1, "--listen :9092 --advertise localhost:32771"));
+    machines.start(1, &flags(1, "--listen :7411,:9092 --advertise db1:7411,localhost:9092"));
     machines.start(3, "--name n3 --peer-listen db3:7412 --insecure --initial-cluster n1=db1:7411,n3=db3:7412");
     await_log(&machines, 3, "n1: this is a port for clients");
     machines.stop(3);
     for (second, warnings) in [
-        ("", &["listeners_differ"][..]),
-        ("--listen :9092 --advertise localhost:32771", &["address_ambiguous"]),
-        ("--listen :9092 --advertise db2:1", &["address_unreachable"]),
-        ("--listen :9092 --advertise localhost:32772", &[]),
+        ("--listen :7411 --advertise db2:7411", &["listeners_differ"][..]),
+        ("--listen :7411,:9092 --advertise db2:7411,localhost:9092", &["address_ambiguous"]),
+        ("--listen :9092,:7411 --advertise db2:9092,db2:7411", &["listeners_differ"]),
+        ("--listen :7411,:9092 --advertise db2:7412,localhost:32772", &["address_ambiguous"]),
+        ("--listen :7411,:9092 --advertise localhost:7411,localhost:32772", &["listeners_differ"]),
+        ("--listen :7411,:9092 --advertise db2:7413,localhost:32772", &["address_ambiguous"]),
+        ("--listen :7411,:9092 --advertise db2:1,localhost:32772", &["address_unreachable"]),
+        ("--listen :7411,:9092 --advertise db2:7411,localhost:32772", &[]),
     ] {
         machines.start(2, &flags(2, second));
         machines.wait_ready();
         await_warnings(&clients, warnings);
     }
+    // Only the clients' machine can tell that nothing maps this port.
+    let outer = Clients { server: "localhost:32772", certs: None };
+    outer.dlog("cluster health --wait").ok().expect_says(&["can't connect to n1 at localhost:9092"]);
+    machines.start(2, "--name n2");
+    await_log(&machines, 2, "which n1 at db1:7412 can't reach");
     machines.finish();
 }
 
