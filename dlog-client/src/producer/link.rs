@@ -64,6 +64,8 @@ impl Drop for SendPermit {
 #[derive(Debug)]
 pub(crate) struct Link {
     pub(crate) node: NodeId,
+    /// Where it was opened. If the node has moved, another one may be answering there.
+    address: String,
     /// Unique among the links of a producer.
     pub(crate) number: u64,
     requests: mpsc::UnboundedSender<ProduceRequest>,
@@ -128,12 +130,12 @@ impl Links {
         self.numbers.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// The link to a node, opened now if there is none or if it has closed. After an error, no
-    /// request was sent.
+    /// The link to a node, opened now if there is no open one to its present address. After an
+    /// error, no request was sent.
     pub(crate) async fn get(&self, node: &NodeInfo, deadline: Deadline) -> Result<Arc<Link>, Error> {
         let slot = self.open.lock().unwrap_or_else(PoisonError::into_inner).entry(node.id).or_default().clone();
         let mut slot = slot.lock().await;
-        if let Some(link) = slot.as_ref().filter(|link| !link.is_closed()) {
+        if let Some(link) = slot.as_ref().filter(|link| !link.is_closed() && link.address == node.address) {
             return Ok(link.clone());
         }
         let link = Arc::new(self.open(node, deadline).await?);
@@ -153,7 +155,8 @@ impl Links {
                 let window = Window::new(self.batch_bytes);
                 let waiting = Arc::new(Mutex::new(Waiting { window, ..Waiting::default() }));
                 let number = self.numbers.fetch_add(1, Ordering::Relaxed);
-                let link = Link { node: node.id, number, requests, waiting: waiting.clone() };
+                let link =
+                    Link { node: node.id, address: node.address.clone(), number, requests, waiting: waiting.clone() };
                 let reader = Reader { client: self.client.clone(), connection, waiting, name: node.name.clone() };
                 tokio::spawn(reader.run(response.into_inner()));
                 return Ok(link);
@@ -332,7 +335,7 @@ mod tests {
         /// A link whose window is full with requests 1, 2 and so on.
         fn full() -> (Lanes, u64) {
             let (requests, receiver) = mpsc::unbounded_channel();
-            let link = Link { node: NodeId(1), number: 1, requests, waiting: Arc::default() };
+            let link = Link { node: NodeId(1), address: String::new(), number: 1, requests, waiting: Arc::default() };
             let (queue, _told) = mpsc::unbounded_channel();
             let mut count = 0;
             while let Some(place) = link.enter(&queue) {

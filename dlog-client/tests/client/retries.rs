@@ -202,3 +202,18 @@ fn a_producer_outlives_its_runtime() {
     assert_eq!(at.offset.0, 1, "not the offset of the first record");
     assert_eq!(fake.state().logs[0].values(), ["a", "b"]);
 }
+
+/// Nodes may exchange their addresses, as containers do at a restart.
+#[tokio::test]
+async fn a_stream_to_the_leaders_old_address_is_replaced() {
+    let fake = Fake::start(2, 1).await;
+    let present = fake.state().addresses.clone();
+    fake.set(|state| state.addresses = [(1, present[&2].clone()), (2, present[&1].clone())].into());
+    let client = fake.client().await;
+    client.admin().partition_count(TOPIC).await.expect("cached");
+    fake.set(|state| state.addresses = present);
+
+    let producer = client.producer(producing()).expect("good options");
+    producer.send(TOPIC, Some(0), record("a")).await.expect("room").await.expect("acked");
+    assert_eq!(Vec::from_iter(fake.state().produced.iter().map(|(node, _)| *node)), [2, 1]);
+}
