@@ -42,7 +42,10 @@ impl Logins {
         let certs = args.certs.as_deref().map(read_certs).transpose();
         let (tls, login) = certs.map_err(|error| ExitError::usage(format!("can't use --certs: {error:#}")))?.unzip();
         let timeout = args.client.timeout();
-        let client = dlog_tools::cli::args::ClientArgs::lazy(ClientOptions::new(args.client.servers()).with_timeout(timeout), login)?;
+        let client = dlog_tools::cli::args::ClientArgs::lazy(
+            ClientOptions::new(args.client.servers()).with_timeout(timeout),
+            login,
+        )?;
         Ok(Logins { tls, engine, client, decoding: Decoding::of(&args.decode, timeout)?, timeout })
     }
 
