@@ -83,7 +83,7 @@ pub async fn register(context: &Arc<NodeContext>, registered: &watch::Sender<boo
             return Ok(());
         }
     }
-    // Clients are still held, so none of their topics comes before the defaults.
+    // Except during an upgrade, clients still wait, so their first topics get the defaults.
     set_first_defaults(context).await;
     registered.send_replace(true);
     Ok(())

@@ -90,7 +90,8 @@ pub struct NodeContext {
 }
 
 impl NodeContext {
-    /// The topics of `--create-topics` that this start has yet to create. One that is deleted later stays so.
+    /// The topics of `--create-topics` that don't exist yet. It is empty once the node is ready,
+    /// even if a user then deletes one of them.
     pub fn missing_topics(&self) -> Vec<dlog_core::TopicName> {
         if self.has_declared_topics.load(Ordering::Acquire) {
             return Vec::new();

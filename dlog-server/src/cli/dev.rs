@@ -139,9 +139,9 @@ fn name_ignored_variables() {
 
 /// A directory keeps the number of nodes of its first start.
 fn check_nodes(data_dir: &Path, wanted: u16) -> anyhow::Result<()> {
-    // A node has a shard once its cluster is formed.
     let formed = (1..=9).rev().find(|number| has_identity(&data_dir.join(format!("n{number}"))));
     match formed {
+        // A node has a shard once its cluster is formed.
         Some(nodes) if nodes != wanted && data_dir.join("n1/shard-0").exists() => {
             let message = format!(
                 "{} has a cluster of {nodes} nodes: give --nodes {nodes}, or another --data-dir",
