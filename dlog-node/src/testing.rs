@@ -128,7 +128,7 @@ pub fn config(data_dir: &Path) -> NodeConfig {
     NodeConfig {
         name: "n1".into(),
         data_dir: data_dir.into(),
-        clients: vec![ClientListener { listen: any.into(), advertise: any.to_string() }; 2],
+        clients: vec![ClientListener { listen: any.into(), advertise: any.to_string(), is_sasl_plaintext: false }; 2],
         peer_listen: any.into(),
         peer_advertise: any.to_string(),
         ops_listen: None,

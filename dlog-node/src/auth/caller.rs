@@ -104,6 +104,20 @@ impl Caller {
         Err(ErrorDetail::rejected(ErrorCode::PermissionDenied, Stage::Service, permission.refusal(self.name())))
     }
 
+    /// Checks that it may change users, secrets and grants. Without TLS, others could read a new
+    /// secret, or add such a request to an admin's connection.
+    ///
+    /// # Errors
+    /// As [`Caller::may`].
+    pub fn may_change_access(&self) -> Result<(), ErrorDetail> {
+        self.may(Permission::ADMIN)?;
+        if self.is_plain && self.login.user().is_some() {
+            let text = "changes of users, passwords, grants and quotas need TLS: use SASL_SSL";
+            return Err(ErrorDetail::rejected(ErrorCode::PermissionDenied, Stage::Service, text));
+        }
+        Ok(())
+    }
+
     /// Whether its login has a permission, even if authentication is off. Nothing is recorded.
     pub fn has(&self, permission: Permission<'_>) -> bool {
         self.is_granted(&self.auth.rules.borrow(), permission)

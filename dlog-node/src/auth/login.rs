@@ -134,6 +134,11 @@ impl Caller {
         if self.is_plain {
             return Err(self.refuse_login("a login was sent without TLS, so others may have read it".to_owned()));
         }
+        self.access_by_any_transport(may_be_stale)
+    }
+
+    /// The same for SCRAM, which sends no secret. The listener decides whether it needs TLS.
+    pub(super) fn access_by_any_transport(&self, may_be_stale: bool) -> Result<Arc<Access>, ErrorDetail> {
         let rules = self.auth.rules.borrow();
         if rules.is_current || may_be_stale { Ok(Arc::clone(&rules.access)) } else { Err(not_yet()) }
     }

@@ -57,7 +57,7 @@ impl Caller {
     /// # Errors
     /// As [`Auth::log_in`](super::Auth::log_in).
     pub fn begin_scram(self, mechanism: Mechanism, first: &[u8]) -> Result<(Challenged, String), ErrorDetail> {
-        let access = self.current_access(false)?;
+        let access = self.access_by_any_transport(false)?;
         let exchange =
             ServerExchange::begin(first, &scram::nonce()).map_err(|why| self.refuse_login(why.to_string()))?;
         let (credential, _) = credential(&access, &exchange.user, mechanism);
@@ -119,7 +119,7 @@ impl Challenged {
     /// # Errors
     /// `unauthenticated`; `unavailable` if the proof isn't judged, so that the client comes again.
     pub fn finish(self, second: &[u8]) -> Result<(Caller, String), ErrorDetail> {
-        let (access, user) = (self.stranger.current_access(false)?, &self.exchange.user);
+        let (access, user) = (self.stranger.access_by_any_transport(false)?, &self.exchange.user);
         let (present, login) = credential(&access, user, self.credential.mechanism);
         let signature = self.exchange.finish(&self.credential, second);
         if signature.is_some() && present.stored_key != self.credential.stored_key {

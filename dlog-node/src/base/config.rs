@@ -114,6 +114,8 @@ pub struct ClientListener {
     pub listen: ListenOn,
     /// The address at which its clients can reach the node.
     pub advertise: String,
+    /// Whether Kafka's clients may log in with SCRAM without TLS.
+    pub is_sasl_plaintext: bool,
 }
 
 /// The limit of `--shards`. More journals on one disk would only compete for its syncs.

@@ -63,6 +63,7 @@ impl DevArgs {
             clients: vec![ClientListener {
                 listen: ListenOn::from(self.address(i, 1)).with_both_loopbacks(),
                 advertise: self.address(i, 1).to_string(),
+                is_sasl_plaintext: false,
             }],
             peer_listen: self.address(i, 2).into(),
             peer_advertise: self.address(i, 2).to_string(),

@@ -116,6 +116,10 @@ pub fn to_ensure(broker: &Broker, user: &str) -> Vec<String> {
 
 /// Changes users or grants, and waits until the nodes enforce the change.
 pub async fn apply(broker: &Broker, request: ChangeAccessRequest) -> Result<(), KafkaError> {
+    broker
+        .caller
+        .may_change_access()
+        .map_err(|error| (ResponseError::ClusterAuthorizationFailed.code(), error.message))?;
     let changed = change(broker.context(), &broker.caller, ChangeAccessRequest { wait_ms: WAIT_MS, ..request }).await;
     let behind = changed.map_err(|error| (broker.number(&error), error.message))?.nodes_behind;
     if behind.is_empty() {

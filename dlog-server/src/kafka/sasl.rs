@@ -63,14 +63,15 @@ impl Login {
         request: &mut Request,
     ) -> Result<EncodedResponse, Fault> {
         let asked: SaslHandshakeRequest = request.decode()?;
-        let offered = || Mechanism::all(context.auth());
+        let is_plain = connection.transport.is_plain();
+        let offered = || Mechanism::all(context.auth()).filter(|it| !is_plain || matches!(it, Mechanism::Scram(_)));
         let chosen = offered().find(|it| it.name() == asked.mechanism.as_str());
         let is_in_turn =
             self.expected.is_none() && (self.caller.is_none() || (chosen.is_some() && chosen == self.mechanism));
         let unsupported = ResponseError::UnsupportedSaslMechanism.code();
         let (error, names) = if !is_in_turn {
             (ResponseError::IllegalSaslState.code(), Vec::new())
-        } else if connection.transport.is_plain() {
+        } else if is_plain && !context.config().clients[connection.listener].is_sasl_plaintext {
             // Without a mechanism the client sends no secret. The answer has no error message, but
             // clients print the list, so the advice stands there.
             (unsupported, vec![without_tls(context, connection)])

@@ -108,7 +108,7 @@ async fn open_ports(
 ) -> anyhow::Result<(Vec<Listener>, Vec<TcpListener>)> {
     let config = &mut starting.config;
     let mut clients = Vec::with_capacity(config.clients.len());
-    for ClientListener { listen, advertise } in &mut config.clients {
+    for ClientListener { listen, advertise, .. } in &mut config.clients {
         clients.push(bind("--listen", listen, advertise).await?);
     }
     let peers = bind("--peer-listen", &mut config.peer_listen, &mut config.peer_advertise).await?;
@@ -116,7 +116,7 @@ async fn open_ports(
         Some(listen) => Some(listen.bind("--ops-listen").await?),
         None => None,
     };
-    for (ClientListener { listen, advertise }, sockets) in config.clients.iter().zip(&mut clients) {
+    for (ClientListener { listen, advertise, .. }, sockets) in config.clients.iter().zip(&mut clients) {
         sockets.extend(listen.bind_other_loopback().await);
         tracing::info!(%listen, %advertise, "listening for clients");
     }

@@ -2,7 +2,7 @@
 
 use super::{Reports, convert, gather};
 use crate::api::admin::{dry_run, execute, rejection, request_id, unexpected};
-use crate::auth::{Caller, Permission};
+use crate::auth::Caller;
 use crate::base::clock::wall_clock;
 use crate::base::errors::invalid_argument;
 use crate::cluster::audit;
@@ -32,7 +32,7 @@ pub async fn change(
     caller: &Caller,
     request: ChangeAccessRequest,
 ) -> Result<ChangeAccessResponse, ErrorDetail> {
-    caller.may(Permission::ADMIN)?;
+    caller.may_change_access()?;
     let deadline = Instant::now() + Duration::from_millis(request.wait_ms.into());
     let (id, is_dry) = (request_id(request.request_id.as_deref())?, request.dry_run);
     request.set_passwords.iter().try_for_each(|new| new.check()).map_err(invalid_argument)?;

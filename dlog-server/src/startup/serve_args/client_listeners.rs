@@ -8,10 +8,25 @@ use dlog_tools::format::addresses::Address;
 /// The default of `--listen`.
 const LISTEN: &str = "127.0.0.1:7411";
 
+const SASL_PLAINTEXT: &str = "SASL_PLAINTEXT";
+
 /// One listener as it was given.
 pub(super) struct Pair<'a> {
     pub listen: Address<'a>,
     pub advertise: Option<Address<'a>>,
+}
+
+impl Pair<'_> {
+    /// Whether `--listen` asks for SCRAM without TLS. The name is removed, since it is refused in every
+    /// other place.
+    pub fn take_sasl_plaintext(&mut self) -> bool {
+        let is_asked = is_named(&self.listen, SASL_PLAINTEXT);
+        if is_asked {
+            self.listen.listener = None;
+            self.advertise = self.advertise.take().map(|address| Address { listener: None, ..address });
+        }
+        is_asked
+    }
 }
 
 /// Each value is an address or a comma-separated list. Addresses belong together by their listeners'
@@ -34,6 +49,10 @@ pub(super) fn pair<'a>(listen: Option<&'a [String]>, advertise: Option<&'a [Stri
     ensure!(
         !pairs.iter().any(|pair| is_named(&pair.listen, "CONTROLLER")),
         "--listen has a listener CONTROLLER; leave it out: dlog has no controllers, and its nodes use --peer-listen"
+    );
+    ensure!(
+        pairs.iter().filter(|pair| is_named(&pair.listen, SASL_PLAINTEXT)).count() <= 1,
+        "--listen has {SASL_PLAINTEXT}:// twice; only one listener may take logins without TLS"
     );
     let advertise = addresses(advertise).into_iter().map(|text| Address::parse("--advertise", text));
     let advertise = advertise.collect::<anyhow::Result<Vec<_>>>()?;

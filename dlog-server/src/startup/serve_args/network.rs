@@ -50,7 +50,12 @@ impl Network {
             node.unless_in_use(check_host_port("an address in --join", address))?;
         }
         let mut clients = Vec::new();
-        for pair in pairs {
+        for mut pair in pairs {
+            let is_sasl_plaintext = pair.take_sasl_plaintext();
+            ensure!(
+                !is_sasl_plaintext || certificates.is_some(),
+                "--listen has SASL_PLAINTEXT://, but logins need --certs (`dlog cert new`): nodes and admins use TLS"
+            );
             let mut listen = node.listen_on("--listen", &pair.listen)?;
             if args.listen.is_none() {
                 listen = listen.with_both_loopbacks();
@@ -62,8 +67,8 @@ impl Network {
             if !node.is_certified(pair.listen.host) && node.is_certified(&listen.addresses()[0].ip().to_string()) {
                 listen.set_name(None);
             }
-            clients
-                .push(ClientListener { advertise: node.advertised("--advertise", pair.advertise, &listen)?, listen });
+            let advertise = node.advertised("--advertise", pair.advertise, &listen)?;
+            clients.push(ClientListener { listen, advertise, is_sasl_plaintext });
         }
         let mut peer_listen = node.listen_on("--peer-listen", &peer)?;
         // A container's own name may be unknown to the other nodes, which version 0.5 gave its address.
@@ -95,7 +100,9 @@ impl Node<'_> {
 
     fn check_protocol(&self, flag: &str, address: &Address) -> anyhow::Result<()> {
         if self.certificates.is_some() && is_named(address, "PLAINTEXT") {
-            tracing::warn!("{flag} names PLAINTEXT, but with authentication every listener needs TLS and a login");
+            tracing::warn!(
+                "{flag} names PLAINTEXT, but with authentication every listener needs a login, and this one TLS"
+            );
         }
         check_protocol(flag, address, self.certificates.map(drop).ok_or("it needs --certs (`dlog cert new`)"))
     }
@@ -171,7 +178,7 @@ impl Node<'_> {
 fn check_protocol(flag: &str, address: &Address, tls: Result<(), &str>) -> anyhow::Result<()> {
     let Some(name) = address.listener else { return Ok(()) };
     if is_named(address, "SASL_PLAINTEXT") {
-        bail!("{flag} has {name}://, but a login needs TLS: write SASL_SSL://{address}, and give --certs");
+        bail!("{flag} has {name}://, which is only for a listener that --listen names so");
     }
     if let Err(why) = tls
         && ["SSL", "SASL_SSL", "https"].iter().any(|protected| is_named(address, protected))

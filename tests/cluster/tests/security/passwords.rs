@@ -3,7 +3,8 @@
 use super::Secured;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use dlog_cluster_tests::kafka::{CLOSED, Kafka, text};
-use dlog_cluster_tests::{Turn, wait};
+use dlog_cluster_tests::socket::Socket;
+use dlog_cluster_tests::{Turn, Verb, ports, wait};
 use dlog_protocol::scram::{Credential, Mechanism};
 use kafka_protocol::ResponseError::{
     self, ClusterAuthorizationFailed, DuplicateResource, ResourceNotFound, UnacceptableCredential,
@@ -157,5 +158,40 @@ fn kafkas_requests_answer_for_each_user_and_only_to_an_admin() {
     assert_eq!(operator.ask(0, &all).error_code, ClusterAuthorizationFailed.code());
     assert_eq!(Vec::from_iter(admin.ask(0, &all).results.into_iter().map(|it| it.user)), [text(USER)]);
     assert_eq!(MECHANISMS.map(|it| secured.kafka(0).log_in(it, USER, PASSWORD).is_ok()), [true, false, true]);
+    secured.finish();
+}
+
+#[test]
+fn one_named_listener_takes_scram_without_tls_and_nothing_else() {
+    let turn = Turn::take("sasl-plaintext");
+    let mut secured = Secured::closed(&turn, 1);
+    secured.cluster.create_topic("own", 1, &[]);
+    let login = secured.user("root", "--role admin");
+    secured.dlog("user password root").stdin(PASSWORD).ok();
+    let address = format!("127.0.0.1:{}", ports::free());
+    let node = &mut secured.cluster.nodes[0];
+    assert_eq!(node.terminate(), 0);
+    node.options_mut().flags.extend(["--listen".to_owned(), format!("SASL_PLAINTEXT://{address}")]);
+    secured.cluster.restart(0);
+    assert!(secured.dlog("cluster health -o json").run().text().contains("sasl_plaintext"));
+
+    let plain = || Kafka { socket: Socket::connect(&address, None) };
+    let unsupported = Err(format!("error {}", UnsupportedSaslMechanism.code()));
+    assert_eq!(plain().topics(), None, "without a login");
+    assert_eq!(plain().log_in("SCRAM-SHA-256", "root", "guess"), Err(WRONG.into()));
+    for mechanism in ["PLAIN", "OAUTHBEARER"] {
+        assert_eq!(plain().log_in(mechanism, "root", login.token().expect("a token").reveal()), unsupported);
+    }
+    assert_eq!(Kafka::to(&secured.cluster.nodes[0]).log_in("SCRAM-SHA-256", "root", PASSWORD), unsupported);
+    Verb::new(&address, ["topic", "list"]).run().expect_says(&["requires authentication"]);
+
+    let deletion = ScramCredentialDeletion::default().with_name(text("root")).with_mechanism(1);
+    let change = AlterUserScramCredentialsRequest::default().with_deletions(vec![deletion]);
+    let encrypted = Kafka { socket: Socket::connect(&address, Some(&secured.anonymous())) };
+    for (mut kafka, code) in [(plain(), ClusterAuthorizationFailed.code()), (encrypted, 0)] {
+        assert_eq!(kafka.log_in("SCRAM-SHA-512", "root", PASSWORD), Ok(0));
+        assert_eq!(kafka.topics().expect("logged in"), ["own"]);
+        assert_eq!(kafka.ask(0, &change).results[0].error_code, code);
+    }
     secured.finish();
 }
