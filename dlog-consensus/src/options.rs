@@ -113,9 +113,10 @@ impl ReplicaOptions {
 
     /// The most appends in flight to one peer, so that their bytes stay within
     /// `in_flight_bytes_max`. An append is at most as large as `append_bytes_max` or one batch,
-    /// whichever is larger.
+    /// whichever is larger. Large batches may take twice that, since a single append in flight would
+    /// slow the topic's small ones.
     pub fn appends_in_flight_max(&self) -> usize {
-        let append = self.append_bytes_max.max(self.batch_bytes_max).max(1);
+        let append = self.append_bytes_max.max(self.batch_bytes_max).clamp(1, limits::STANDARD_BATCH_BYTES_MAX);
         (self.in_flight_bytes_max / append).clamp(1, limits::APPENDS_IN_FLIGHT_MAX)
     }
 

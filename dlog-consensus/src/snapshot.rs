@@ -23,7 +23,7 @@ use prost::Message as _;
 
 /// The most bytes of a snapshot's membership and data together. A full producer table needs about
 /// half of it.
-pub const SNAPSHOT_BYTES_MAX: usize = limits::GRPC_MESSAGE_BYTES_MAX / 4;
+pub const SNAPSHOT_BYTES_MAX: usize = 4 * limits::MIB;
 
 const _: () =
     assert!(SNAPSHOT_BYTES_MAX <= limits::FRAME_PAYLOAD_BYTES_MAX, "what has room for a batch has room for it");

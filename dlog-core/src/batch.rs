@@ -27,7 +27,7 @@ use crate::limits::{BATCH_BYTES_MAX, RECORD_BYTES_MIN, RECORDS_PER_BATCH_MAX, de
 use crate::{Codec, Offset, ProducerId, Term, TimestampMs};
 use bytes::Bytes;
 
-pub use crate::batch_builder::BatchBuilder;
+pub use crate::batch_builder::{BatchBuilder, compress};
 pub use crate::batch_error::{BatchError, Undecodable};
 pub use crate::batch_records::{
     OffsetRecord, Records, check_compressed, check_records, decode_records, validate_records,

@@ -2,17 +2,17 @@
 //! beforehand.
 
 use crate::batch::{Attributes, BATCH_CRC_START, BATCH_HEADER_BYTES, BATCH_LENGTH_END};
-use crate::batch::{BatchError, BatchHeader, ProducerSequence};
-use crate::limits::{BATCH_BYTES_MAX, RECORDS_PER_BATCH_MAX};
+use crate::batch::{BatchError, BatchHeader, ProducerSequence, write_header};
+use crate::limits::{BATCH_BYTES_MAX, RECORDS_PER_BATCH_MAX, decompressed_bytes_max};
 use crate::record::Rules;
-use crate::{Codec, CodecError, Offset, ProducerId, Record, TimestampMs, varint};
+use crate::{Codec, CodecError, Offset, ProducerId, Record, SizeClass, TimestampMs, varint};
 use bytes::Bytes;
 
 /// Encodes records one by one, and makes a batch of them.
 ///
 /// Invariants: `bytes` begins with room for the header; under the rules of admission it is at most
-/// [`BATCH_BYTES_MAX`] long, so every batch built is admitted, compressed or not; the time stamps
-/// are set once there is a record.
+/// [`BATCH_BYTES_MAX`] long, so a topic with that limit admits every batch built, compressed or
+/// not; the time stamps are set once there is a record.
 #[derive(Clone, Debug)]
 pub struct BatchBuilder {
     codec: Codec,
@@ -31,7 +31,7 @@ impl BatchBuilder {
     pub fn new(codec: Codec) -> BatchBuilder {
         BatchBuilder {
             codec,
-            rules: Rules::Admission,
+            rules: Rules::Admission(SizeClass::Large),
             producer: None,
             attributes: Attributes::default(),
             bytes: vec![0; BATCH_HEADER_BYTES],
@@ -72,7 +72,7 @@ impl BatchBuilder {
     /// stamp is too far from the first record's.
     pub fn push(&mut self, record: &Record) -> Result<(), BatchError> {
         let number = self.records;
-        if self.rules == Rules::Admission {
+        if self.rules != Rules::Stored {
             record.check().map_err(|error| BatchError::Record { number, error })?;
         }
         if number >= RECORDS_PER_BATCH_MAX {
@@ -82,7 +82,7 @@ impl BatchBuilder {
             self.timestamp_delta(record).ok_or(BatchError::Record { number, error: crate::RecordError::Timestamp })?;
         let body_bytes = record.body_bytes(delta, i64::from(number));
         let bytes = self.bytes.len() + varint::encoded_bytes(body_bytes as i64) + body_bytes;
-        if bytes > BATCH_BYTES_MAX && self.rules == Rules::Admission {
+        if bytes > BATCH_BYTES_MAX && self.rules != Rules::Stored {
             return Err(BatchError::TooLarge { bytes, max: BATCH_BYTES_MAX });
         }
         if number == 0 {
@@ -153,6 +153,22 @@ impl BatchBuilder {
     fn timestamp_delta(&self, record: &Record) -> Option<i64> {
         if self.records == 0 { Some(0) } else { record.timestamp.0.checked_sub(self.base_timestamp.0) }
     }
+}
+
+/// An uncompressed batch with its records compressed. All else stays, so a retry is recognised as
+/// before. `None` if it wouldn't be smaller, or would exceed the ratio that a producer may send.
+pub fn compress(header: &BatchHeader, batch: &[u8], codec: Codec) -> Option<Bytes> {
+    debug_assert_eq!(header.codec(), Codec::None);
+    let (records, mut bytes) = (&batch[BATCH_HEADER_BYTES..], vec![0; BATCH_HEADER_BYTES]);
+    codec.compress(records, &mut bytes).ok()?;
+    if bytes.len() >= batch.len() || records.len() > decompressed_bytes_max(bytes.len() - BATCH_HEADER_BYTES) {
+        return None;
+    }
+    let (batch_length, attributes) =
+        ((bytes.len() - BATCH_LENGTH_END) as u32, Attributes { codec, ..header.attributes });
+    write_header(&mut bytes, BatchHeader { batch_length, attributes, ..*header });
+    bytes.shrink_to_fit();
+    Some(bytes.into())
 }
 
 /// The batch with compressed records, or unchanged if that is not smaller.

@@ -2,11 +2,12 @@
 //! that batch whole.
 
 use crate::batch::{BatchError, BatchHeader, TimestampType, decode_records, stamp};
+use crate::limits::STANDARD_BATCH_BYTES_MAX;
 use crate::{BatchBuilder, Offset, Term};
 use bytes::Bytes;
 
 /// The batch's records from `from` on, with their offsets, timestamps and codec. The result has
-/// more than one batch only if the records, uncompressed, exceed the size of one, or if a record
+/// more than one batch only if the records, uncompressed, exceed 8 MiB, or if a record
 /// is above a limit.
 ///
 /// # Errors
@@ -23,7 +24,9 @@ pub fn from_offset(batch: &Bytes, from: Offset) -> Result<Vec<(BatchHeader, Byte
     let (mut batches, mut builder, mut base) = (Vec::new(), BatchBuilder::new(header.codec()), from);
     for found in records {
         let found = found?;
-        if builder.push(&found.record).is_err() {
+        if builder.estimated_bytes_with(&found.record) > STANDARD_BATCH_BYTES_MAX
+            || builder.push(&found.record).is_err()
+        {
             let mut next = BatchBuilder::new(header.codec());
             if next.push(&found.record).is_err() {
                 // An earlier version has stored a record above the limits of admission.
@@ -54,7 +57,7 @@ mod tests {
     #[test]
     fn a_record_above_the_limits_of_admission_is_kept() {
         let mut builder = BatchBuilder::for_stored(Codec::Zstd);
-        for bytes in [1, 1, 9_000_000, 1] {
+        for bytes in [1, 1, 17_000_000, 1] {
             builder.push(&Record::new(TimestampMs(5), vec![b'a'; bytes])).expect("no limits");
         }
         let whole = builder.build().expect("small when compressed");

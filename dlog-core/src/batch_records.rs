@@ -3,7 +3,7 @@
 use crate::batch::{BATCH_HEADER_BYTES, BatchError, BatchHeader, BatchLimits, TimestampType, validate};
 use crate::limits::{STORED_DECOMPRESSED_BYTES_MAX, decompressed_bytes_max};
 use crate::record::{RecordSpan, Rules};
-use crate::{Codec, CodecError, Offset, Record, TimestampMs};
+use crate::{Codec, CodecError, Offset, Record, SizeClass, TimestampMs};
 use bytes::Bytes;
 
 /// A record with its offset.
@@ -63,7 +63,7 @@ pub(crate) fn decode_records_within(bytes: &Bytes, max: usize) -> Result<Records
 /// [`BatchError`] says what is wrong, and in which record.
 pub fn validate_records(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
     let header = validate(bytes, BatchLimits::HARD)?;
-    match check_records(&header, bytes, usize::MAX)? {
+    match check_records(&header, bytes, SizeClass::Large, usize::MAX)? {
         found if found != header.max_timestamp => Err(BatchError::MaxTimestamp { stored: header.max_timestamp, found }),
         _ => Ok(header),
     }
@@ -71,19 +71,25 @@ pub fn validate_records(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
 
 /// Checks the records of a batch that passed [`validate`], as [`validate_records`] does, but
 /// returns their greatest time stamp instead of comparing it with the header's. Decompresses at
-/// most `memory_max` bytes, and never more than [`decompressed_bytes_max`].
+/// most `memory_max` bytes, and never more than the class allows.
 ///
 /// # Errors
 /// [`BatchError`] says what is wrong, and in which record. [`CodecError::TooLarge`] names the lower
 /// of the two limits.
-pub fn check_records(header: &BatchHeader, batch: &[u8], memory_max: usize) -> Result<TimestampMs, BatchError> {
-    check_each(header, batch, memory_max, |_| {})
+pub fn check_records(
+    header: &BatchHeader,
+    batch: &[u8],
+    class: SizeClass,
+    memory_max: usize,
+) -> Result<TimestampMs, BatchError> {
+    check_each(header, batch, class, memory_max, |_| {})
 }
 
 /// As [`check_records`], and shows each record's key to `on_key`.
 pub(crate) fn check_each(
     header: &BatchHeader,
     batch: &[u8],
+    class: SizeClass,
     memory_max: usize,
     mut on_key: impl FnMut(Option<&[u8]>),
 ) -> Result<TimestampMs, BatchError> {
@@ -92,13 +98,13 @@ pub(crate) fn check_each(
     let records = match header.codec() {
         Codec::None => body,
         codec => {
-            decompressed = codec.decompress(body, decompressed_bytes_max(body.len()).min(memory_max))?;
+            decompressed = codec.decompress(body, class.decompressed_bytes_max(body.len()).min(memory_max))?;
             &decompressed[..]
         }
     };
     let (mut at, mut greatest) = (0, TimestampMs(i64::MIN));
     for number in 0..header.record_count {
-        let (span, timestamp) = next_span(header, records, &mut at, number, Rules::Admission)?;
+        let (span, timestamp) = next_span(header, records, &mut at, number, Rules::Admission(class))?;
         on_key(span.key().and_then(|key| records.get(key)));
         greatest = greatest.max(timestamp);
     }
@@ -111,9 +117,9 @@ pub(crate) fn check_each(
 ///
 /// # Errors
 /// [`BatchError::Codec`].
-pub fn check_compressed(header: &BatchHeader, batch: &[u8]) -> Result<usize, BatchError> {
+pub fn check_compressed(header: &BatchHeader, batch: &[u8], class: SizeClass) -> Result<usize, BatchError> {
     let compressed = &batch[BATCH_HEADER_BYTES..];
-    Ok(header.codec().declared_bytes(compressed, decompressed_bytes_max(compressed.len()))?)
+    Ok(header.codec().declared_bytes(compressed, class.decompressed_bytes_max(compressed.len()))?)
 }
 
 /// Tries the limit of admission first, because zstd allocates up to the limit if a frame declares

@@ -4,16 +4,14 @@
 use crate::batch::{self, Attributes, BATCH_HEADER_BYTES, BATCH_LENGTH_END, BatchHeader, BatchLimits, TimestampType};
 use crate::batch_builder::compressed;
 use crate::batch_records::{Records, decode_records, decode_records_within, expect_end};
-use crate::limits::{BATCH_BYTES_MAX, KIB, MIB, RECORD_OVERHEAD_BYTES_MAX, decompressed_bytes_max};
+use crate::limits::{BATCH_BYTES_MAX, KIB, MIB};
 use crate::record::{RecordSpan, Rules};
-use crate::{BatchError, Codec, Offset, ProducerSequence, RecordError, TimestampMs, varint};
+use crate::{BatchError, Codec, Offset, ProducerSequence, RecordError, SizeClass, TimestampMs, varint};
 use bytes::Bytes;
 use std::ops::Range;
 
 /// The most bytes of a run before compression, unless it is a single record.
 pub(crate) const RUN_BYTES_MAX: usize = MIB;
-/// The most bytes of key, value and headers that surely fit into a batch.
-const CONTENT_BYTES_MAX: usize = BATCH_BYTES_MAX - RECORD_OVERHEAD_BYTES_MAX;
 /// A shorter run isn't compressed: that would save little, and cost every reader a decoder.
 const COMPRESSED_FROM_BYTES: usize = KIB;
 
@@ -39,8 +37,8 @@ impl SplitBatch {
     /// into a batch of its own.
     pub fn parse(batch: &Bytes) -> Option<SplitBatch> {
         let (header, bytes, spans) = decode_records(batch).and_then(Records::into_spans).ok()?;
-        let fits = |span: &RecordSpan| span.content().len() <= CONTENT_BYTES_MAX;
-        (spans.len() == 1 || spans.iter().all(fits)).then_some(SplitBatch { header, bytes, spans })
+        let split = SplitBatch { header, bytes, spans };
+        (split.spans.len() == 1 || split.spans.iter().all(|span| split.source().fits_alone(span))).then_some(split)
     }
 
     /// Locates the records of any batch that can be decoded, for [`SplitBatch::plain_run`].
@@ -69,7 +67,11 @@ impl SplitBatch {
 
     /// Locates the records of a batch from which Kafka's compaction may have removed some. A record that
     /// is too large for a batch is an error, unless it is to be left out.
-    pub(crate) fn with_holes(batch: &Bytes, leaves_out_large: bool) -> Result<SplitBatch, BatchError> {
+    pub(crate) fn with_holes(
+        batch: &Bytes,
+        class: SizeClass,
+        leaves_out_large: bool,
+    ) -> Result<SplitBatch, BatchError> {
         let records = decode_records(batch)?;
         let (header, bytes) = (*records.header(), records.bytes().clone());
         let (mut spans, mut at, mut before) = (Vec::new(), 0, -1);
@@ -81,7 +83,7 @@ impl SplitBatch {
             }
             header.base_timestamp.0.checked_add(span.timestamp_delta).ok_or(wrong(RecordError::Timestamp))?;
             before = span.offset_delta;
-            match crate::record::within("content", span.content().len(), CONTENT_BYTES_MAX) {
+            match crate::record::within("content", span.content().len(), class.content_bytes_max()) {
                 Ok(()) => spans.push(span),
                 Err(_) if leaves_out_large => {}
                 Err(error) => return Err(wrong(error)),
@@ -154,6 +156,14 @@ impl Source<'_> {
         omitted.map_or(span.content().len(), |value| span.content().len() - value.len() + 10)
     }
 
+    /// Whether a record can have a batch of its own. That batch must stay in this one's class, or an
+    /// older node or client couldn't read it.
+    pub(crate) fn fits_alone(&self, span: &RecordSpan) -> bool {
+        let (class, bytes) = (SizeClass::of(self.header.total_bytes()), self.content_bytes(span));
+        let fits_compressed = || self.assemble(std::slice::from_ref(span)).1.len() <= class.batch_bytes_max();
+        bytes <= class.content_bytes_max() || (bytes <= SizeClass::Large.content_bytes_max() && fits_compressed())
+    }
+
     /// The batch of these consecutive records.
     pub(crate) fn build(&self, run: &[RecordSpan]) -> (BatchHeader, Bytes) {
         let (header, bytes) = self.assemble(run);
@@ -205,7 +215,7 @@ impl Source<'_> {
             plain.extend_from_slice(content);
         }
         let is_plain = self.header.codec() == Codec::None;
-        debug_assert!(is_plain || plain.len() <= decompressed_bytes_max(0), "every reader may decompress it");
+        debug_assert!(is_plain || plain.len() <= BATCH_BYTES_MAX, "every reader may decompress it");
         let codec = if plain.len() < COMPRESSED_FROM_BYTES { Codec::None } else { self.header.codec() };
         match codec {
             Codec::None => (codec, plain),

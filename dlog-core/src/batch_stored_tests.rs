@@ -30,7 +30,7 @@ fn at(time: i64) -> Record {
 fn readers_decode_what_is_above_the_limits_of_admission() {
     let headers = vec![Header { key: "h".into(), value: None }; RECORD_HEADERS_MAX + 1];
     for record in [
-        Record::new(TimestampMs(7), vec![b'a'; 9_000_000]),
+        Record::new(TimestampMs(7), vec![b'a'; 17_000_000]),
         Record::new(TimestampMs(7), vec![b'a'; 73_000_000]),
         Record { headers, ..at(7) },
         at(7).with_key(vec![b'k'; RECORD_KEY_BYTES_MAX + 1]),
@@ -73,7 +73,7 @@ fn a_missing_greatest_timestamp_is_found_in_the_records() {
             let batch = stamp_max_timestamp(&right, TimestampMs(missing));
             assert_eq!((header(&batch).codec(), header(&batch).greatest_timestamp()), (codec, None));
             assert_eq!(greatest_timestamp(&header(&batch), &batch), TimestampMs(70));
-            assert_eq!(check_records(&header(&batch), &batch, MIB), Ok(TimestampMs(70)));
+            assert_eq!(check_records(&header(&batch), &batch, crate::SizeClass::Standard, MIB), Ok(TimestampMs(70)));
             assert_eq!(stamp_max_timestamp(&batch, TimestampMs(70)), right);
         }
         let appended = stamp(&right, Offset(0), Term(1), Some(TimestampMs(9)));

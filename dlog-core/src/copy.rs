@@ -16,7 +16,7 @@ mod convert;
 
 pub use convert::{Converted, Unfit, convert, convert_batch};
 
-use crate::limits::BATCH_BYTES_MAX;
+use crate::limits::STANDARD_BATCH_BYTES_MAX;
 use crate::transaction::{Marker, ProducerEpoch};
 use crate::{BatchHeader, Frame, FrameKind, Offset, ProducerId, Term, TimestampMs, batch};
 use bytes::Bytes;
@@ -98,7 +98,7 @@ impl Backlog {
         let (mut batches, mut bytes, mut end) = (Vec::new(), 0, self.end);
         for (header, batch) in &self.batches {
             bytes += batch.len();
-            if batches.len() == BATCHES_MAX || (bytes > BATCH_BYTES_MAX && !batches.is_empty()) {
+            if batches.len() == BATCHES_MAX || (bytes > STANDARD_BATCH_BYTES_MAX && !batches.is_empty()) {
                 return Some((batches, end));
             }
             let Some(next) = end_after(end, header) else { return Some((batches, end.plus(GAP_MAX))) };

@@ -36,6 +36,7 @@ pub mod offset;
 pub mod partitioner;
 pub mod queue;
 pub mod record;
+mod size_class;
 mod snappy;
 pub mod table;
 pub mod text;
@@ -63,5 +64,6 @@ pub use ids::{
 };
 pub use offset::Offset;
 pub use record::{Header, Record, RecordError};
+pub use size_class::SizeClass;
 pub use time::{MonotonicTime, TimestampMs};
 pub use topic_name::{TopicName, TopicNameError};

@@ -23,7 +23,10 @@ pub const BATCH_BYTES_MIN: usize = KIB;
 pub const BATCH_BYTES_DEFAULT: usize = MIB + 12;
 /// Greatest effective `max.batch.bytes`. Every queue, message and cache must have room for a batch
 /// of this size.
-pub const BATCH_BYTES_MAX: usize = 8 * MIB;
+pub const BATCH_BYTES_MAX: usize = 16 * MIB;
+/// The largest batch that nodes and clients before version 0.6 can read. Only a topic that asks for
+/// it gets larger ones ([`SizeClass`](crate::SizeClass)).
+pub const STANDARD_BATCH_BYTES_MAX: usize = 8 * MIB;
 
 /// The size of the smallest record in a batch: length, attributes, two deltas, key and value
 /// length, header count.
@@ -47,8 +50,8 @@ pub const RECORD_OVERHEAD_BYTES_MAX: usize = 128;
 pub const RECORD_VALUE_BYTES_MAX: usize = BATCH_BYTES_MAX - RECORD_OVERHEAD_BYTES_MAX;
 
 /// Bytes to which any batch may decompress, however small it is. The same as the greatest size of
-/// an uncompressed batch.
-pub const DECOMPRESSION_FREE_BYTES: usize = BATCH_BYTES_MAX;
+/// an uncompressed batch of the standard class.
+pub const DECOMPRESSION_FREE_BYTES: usize = STANDARD_BATCH_BYTES_MAX;
 /// The greatest ratio of decompressed to compressed bytes, for batches that decompress to more than
 /// [`DECOMPRESSION_FREE_BYTES`]. Text of log files stays below 100. Decompression bombs have ratios
 /// of 1,000 to 30,000. Snappy can't exceed 22, and lz4 can't exceed 255.
@@ -75,7 +78,7 @@ const _: () = assert!(RECORDS_PER_BATCH_MAX as usize * RECORD_BYTES_MIN >= BATCH
 const _: () = assert!(RECORDS_PER_BATCH_MAX <= i32::MAX as u32, "Kafka counts records in an i32");
 const _: () = assert!(RECORD_KEY_BYTES_MAX <= RECORD_VALUE_BYTES_MAX);
 const _: () = assert!(RECORD_HEADER_KEY_BYTES_MAX <= RECORD_KEY_BYTES_MAX);
-const _: () = assert!(DECOMPRESSION_FREE_BYTES >= BATCH_BYTES_MAX, "what a builder may build must be readable");
+const _: () = assert!(DECOMPRESSED_BYTES_MAX >= BATCH_BYTES_MAX, "what a builder may build must be readable");
 const _: () = assert!(DECOMPRESSED_BYTES_MAX >= DECOMPRESSION_FREE_BYTES);
 const _: () = assert!(STORED_DECOMPRESSED_BYTES_MAX >= DECOMPRESSED_BYTES_MAX, "what is admitted must be readable");
 const _: () = assert!(STORED_RECORD_HEADERS_MAX >= RECORD_HEADERS_MAX, "what is admitted must be readable");
@@ -189,7 +192,7 @@ pub const STATE_PART_BYTES: usize = MIB;
 const _: () = assert!(STATE_PART_BYTES <= PEER_BUNDLE_BYTES_MAX);
 const _: () = assert!(FRAME_PAYLOAD_BYTES_MAX >= BATCH_BYTES_MAX);
 const _: () = assert!(FRAME_PAYLOAD_BYTES_MAX <= u32::MAX as usize, "a frame's header holds the length in a u32");
-const _: () = assert!(IN_FLIGHT_BYTES_MAX >= BATCH_BYTES_MAX + APPEND_BYTES_MAX);
+const _: () = assert!(IN_FLIGHT_BYTES_MAX >= STANDARD_BATCH_BYTES_MAX + APPEND_BYTES_MAX);
 const _: () = assert!(IN_FLIGHT_BYTES_MAX >= APPEND_BYTES_MAX);
 const _: () = assert!(UNCOMMITTED_BYTES_MAX >= IN_FLIGHT_BYTES_MAX, "else a leader could not keep a follower busy");
 const _: () = assert!(PEER_QUEUE_BYTES_MAX >= PEER_BUNDLE_BYTES_MAX + FRAME_PAYLOAD_BYTES_MAX);
@@ -199,8 +202,9 @@ const _: () = assert!(PEER_QUEUE_BYTES_MAX >= PEER_BUNDLE_BYTES_MAX + FRAME_PAYL
 
 /// The most bytes of an RPC message that aren't batches: ids, positions, framing.
 pub const GRPC_OVERHEAD_BYTES: usize = 256 * KIB;
-/// Bytes of one gRPC message, set on both sides of every connection.
-pub const GRPC_MESSAGE_BYTES_MAX: usize = 16 * MIB;
+/// Bytes of one gRPC message, set on both sides of every connection. Before version 0.6 it was
+/// 16 MiB, so no sender may fill a message up to it: only a large batch needs the rest.
+pub const GRPC_MESSAGE_BYTES_MAX: usize = 20 * MIB;
 /// Bytes of one HTTP/2 data frame. Measured: with 1 MiB instead of 16 KiB, the throughput of
 /// uploads more than doubles. A larger window alone has no effect.
 pub const GRPC_FRAME_BYTES: u32 = MIB as u32;
@@ -376,8 +380,10 @@ pub const TAIL_CACHE_BYTES: usize = 64 * MIB;
 
 const _: () = assert!(SHARD_INBOX_BYTES_MAX >= UNCOMMITTED_BYTES_MAX);
 const _: () = assert!(JOURNAL_GROUP_ALIGN.is_power_of_two() && JOURNAL_GROUP_ALIGN >= 512);
-const _: () =
-    assert!(JOURNAL_GROUP_BYTES_MAX >= 2 * FRAME_PAYLOAD_BYTES_MAX as u64, "any frame fits with its descriptions");
+const _: () = assert!(
+    JOURNAL_GROUP_BYTES_MAX >= (FRAME_PAYLOAD_BYTES_MAX + APPEND_BYTES_MAX + MIB) as u64,
+    "any frame fits with its descriptions"
+);
 const _: () =
     assert!(JOURNAL_FIRST_FILE_BYTES >= JOURNAL_GROUP_BYTES_MAX + JOURNAL_RESERVE_BYTES + 2 * JOURNAL_GROUP_ALIGN);
 const _: () = assert!(DIRECT_FIRST_BYTES >= 2 * DIRECT_WRITE_BYTES as u64, "one large write is no stream");

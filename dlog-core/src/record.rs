@@ -193,8 +193,8 @@ fn write_field(out: &mut Vec<u8>, field: Option<&[u8]>) {
 /// What a record must satisfy, beyond being well-formed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Rules {
-    /// A producer's record: it must be within all limits, so that every version can read it.
-    Admission,
+    /// A producer's record: it must be within all limits, so that every reader can decode it.
+    Admission(crate::SizeClass),
     /// A stored record is read as Kafka's clients read it: its parts may have any size, its
     /// attributes are ignored, and bytes of a header's name that aren't UTF-8 become U+FFFD.
     Stored,
@@ -203,14 +203,21 @@ pub(crate) enum Rules {
 impl Rules {
     const fn bytes_max(self, at_admission: usize) -> usize {
         match self {
-            Rules::Admission => at_admission,
+            Rules::Admission(_) => at_admission,
+            Rules::Stored => usize::MAX,
+        }
+    }
+
+    const fn value_bytes_max(self) -> usize {
+        match self {
+            Rules::Admission(class) => class.content_bytes_max(),
             Rules::Stored => usize::MAX,
         }
     }
 
     const fn headers_max(self) -> usize {
         match self {
-            Rules::Admission => RECORD_HEADERS_MAX,
+            Rules::Admission(_) => RECORD_HEADERS_MAX,
             Rules::Stored => STORED_RECORD_HEADERS_MAX,
         }
     }
@@ -240,14 +247,14 @@ impl RecordSpan {
         let body = &bytes[..*at + length];
         match body.get(*at) {
             None => return Err(RecordError::Short("attributes")),
-            Some(&bits) if bits != 0 && rules == Rules::Admission => return Err(RecordError::Attributes(bits)),
+            Some(&bits) if bits != 0 && rules != Rules::Stored => return Err(RecordError::Attributes(bits)),
             Some(_) => *at += 1,
         }
         let timestamp_delta = varint::read_i64(body, at)?;
         let offset_delta = varint::read_i32(body, at)?;
         let content_start = *at;
         let key = read_field(body, at, "key", rules.bytes_max(RECORD_KEY_BYTES_MAX))?;
-        let value = read_field(body, at, "value", rules.bytes_max(RECORD_VALUE_BYTES_MAX))?;
+        let value = read_field(body, at, "value", rules.value_bytes_max())?;
         let header_count = varint::read_i32(body, at)?;
         let header_count =
             usize::try_from(header_count).map_err(|_| RecordError::Length("list of headers", header_count))?;
@@ -318,10 +325,10 @@ fn read_header<'a>(
 ) -> Result<(&'a [u8], Option<Range<usize>>), RecordError> {
     let key = read_field(body, at, "header name", rules.bytes_max(RECORD_HEADER_KEY_BYTES_MAX))?;
     let key = &body[key.ok_or(RecordError::HeaderKey)?];
-    if rules == Rules::Admission && std::str::from_utf8(key).is_err() {
+    if rules != Rules::Stored && std::str::from_utf8(key).is_err() {
         return Err(RecordError::HeaderKey);
     }
-    let value = read_field(body, at, "header value", rules.bytes_max(RECORD_VALUE_BYTES_MAX))?;
+    let value = read_field(body, at, "header value", rules.value_bytes_max())?;
     Ok((key, value))
 }
 

@@ -14,7 +14,7 @@ fn encoded(record: &Record, (time, offset): Deltas) -> Vec<u8> {
 }
 
 fn parse(bytes: &[u8]) -> Result<RecordSpan, RecordError> {
-    RecordSpan::parse(bytes, &mut 0, Rules::Admission)
+    RecordSpan::parse(bytes, &mut 0, Rules::Admission(crate::SizeClass::Large))
 }
 
 /// By hand from Kafka's specification.

@@ -103,10 +103,11 @@ impl KeyRule {
         self,
         header: &BatchHeader,
         batch: &[u8],
+        class: crate::SizeClass,
         memory_max: usize,
     ) -> Result<(TimestampMs, KeyHashes), BatchError> {
         let mut found = Ok(Vec::new());
-        let greatest = check_each(header, batch, memory_max, |key| {
+        let greatest = check_each(header, batch, class, memory_max, |key| {
             let Ok(hashes) = &mut found else { return };
             let key = key.ok_or_else(|| "a table's record needs a key".to_owned());
             match key.and_then(|key| self.check(key).map(|()| key_hash(key))) {
@@ -138,7 +139,14 @@ mod tests {
         let rule = KeyRule { partitioner: Partitioner::Crc32, partitions: 2, partition: 1 };
         let checked = |keys: &[Option<&str>]| {
             let batch = batch_of(keys);
-            rule.check_records(&BatchHeader::decode(&batch).expect("a batch"), &batch, usize::MAX).expect("valid").1
+            rule.check_records(
+                &BatchHeader::decode(&batch).expect("a batch"),
+                &batch,
+                crate::SizeClass::Standard,
+                usize::MAX,
+            )
+            .expect("valid")
+            .1
         };
         assert_eq!(checked(&[Some("a"), Some("b")]), Ok(vec![key_hash(b"a"), key_hash(b"b")]));
         let long = "k".repeat(KEY_BYTES_MAX + 1);

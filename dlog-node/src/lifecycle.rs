@@ -151,6 +151,7 @@ impl Starting {
             auth,
             producer_ids: Arc::default(),
             tables: Arc::default(),
+            oversized: Arc::default(),
             rack_read_at: Arc::default(),
             ids: Arc::new(Ids::new(identity.node, disk.clone(), clock)),
             groups: Arc::new(Groups::new(coordinators)),

@@ -6,6 +6,7 @@ pub mod group_zero;
 pub mod groups;
 pub mod ids;
 pub mod machine;
+pub mod oversized;
 pub mod producer_ids;
 pub mod snapshot;
 pub mod tables;

@@ -222,6 +222,7 @@ impl PlayedNode {
             groups: groups_in(dir),
             producer_ids: Arc::default(),
             tables: Arc::default(),
+            oversized: Arc::default(),
             rack_read_at: Arc::default(),
             ids: Arc::new(Ids::new(NodeId(1), OsDisk::new(dir).expect("a folder"), Clock::start())),
             memory: Arc::new(Memory::new(1)),

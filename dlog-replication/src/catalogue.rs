@@ -248,7 +248,7 @@ impl Catalogue {
     }
 
     fn alter_topic(&mut self, alter: &AlterTopic, changes: &mut Changes) -> Result<CommandOutcome, Rejection> {
-        let (info, settings) = self.topics.check_alter(alter)?;
+        let (info, settings) = self.topics.check_alter(alter, self.level)?;
         let mut altered = info.with_settings(settings, self.level)?;
         if alter.replicas != 0 {
             self.check_replicas(info, alter.replicas)?;

@@ -217,6 +217,7 @@ pub fn health(catalogue: &Catalogue, reports: &BTreeMap<NodeId, NodeReport>) -> 
     let mut warnings = warnings(catalogue, &nodes, reports);
     warnings.extend(leaving::drained(catalogue));
     warnings.extend(topics::not_compacted(catalogue));
+    warnings.extend(topics::inactive_settings(catalogue));
     warnings.extend(topics::single_replica(catalogue));
     Health { reasons: reasons.finish(), warnings, nodes, partitions }
 }

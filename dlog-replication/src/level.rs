@@ -52,6 +52,7 @@
 //!
 //! Level 7 allows:
 //! - defaults of new topics: [`SetTopicDefaults`](crate::command::SetTopicDefaults)
+//! - batches above 8 MiB, and the list of a topic's settings that took effect at this level
 
 use crate::command::CommandBody;
 use crate::settings::level_of;
@@ -107,6 +108,9 @@ pub const LEVEL_OF_FRAMED_JSON: u32 = 6;
 pub const LEVEL_OF_QUEUES: u32 = 6;
 /// The level from which a cluster can have defaults for new topics.
 pub const LEVEL_OF_TOPIC_DEFAULTS: u32 = 7;
+/// The level from which `compression.type`, and `max.batch.bytes` above 8 MiB, take effect when they
+/// are set.
+pub const LEVEL_OF_BATCH_SETTINGS: u32 = 7;
 
 impl CommandBody {
     /// The level that the catalogue must have before such a command may be proposed.

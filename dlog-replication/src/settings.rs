@@ -4,12 +4,14 @@
 //! topic setting of Kafka is accepted and reads back as it was given, since tools send them unasked.
 //! [`TopicSettings::notes`] tells which have no effect, or another value in effect.
 
+mod batches;
 mod mirrors;
 mod policy;
 mod stored;
 mod table;
 mod values;
 
+pub use batches::{COMPRESSION, MAX_BATCH_BYTES};
 pub use policy::CleanupPolicy;
 pub use stored::TopicSettings;
 pub(crate) use stored::level_of;
@@ -165,7 +167,8 @@ impl TopicSettings {
     /// of this level doesn't know.
     pub fn listed(&self, level: u32) -> BTreeMap<String, String> {
         let is_listed = |setting: &&Setting| {
-            let has_default = setting.ignored.is_none() && !setting.marks_kind();
+            // Version 0.5 lists `compression.type` only if it is set, and all nodes must answer alike.
+            let has_default = setting.ignored.is_none() && !setting.marks_kind() && setting.name != COMPRESSION;
             self.own(setting).is_some() || (has_default && setting.level() <= level.max(3))
         };
         SETTINGS.iter().filter(is_listed).map(|setting| (setting.name.to_owned(), self.value(setting))).collect()
@@ -177,7 +180,9 @@ impl TopicSettings {
             let note = match setting.ignored {
                 Some(why) => format!("no effect: {why}"),
                 None if self.is_retention_of_table(setting.name, &value) => "no effect: keys never expire".to_owned(),
-                None => format!("acts as {}", setting.values.beyond_limit(&value)?),
+                None => self
+                    .batch_note(setting, &value)
+                    .or_else(|| Some(format!("acts as {}", setting.values.beyond_limit(&value)?)))?,
             };
             Some((setting.name.to_owned(), note))
         };
@@ -209,11 +214,6 @@ impl TopicSettings {
     /// The age in milliseconds at which the active segment ends; `None` if it is unlimited.
     pub fn segment_ms(&self) -> Option<u64> {
         self.limit("segment.ms")
-    }
-
-    /// The size of the largest accepted batch in bytes, after compression.
-    pub fn max_batch_bytes(&self) -> u64 {
-        self.limit("max.batch.bytes").unwrap_or(u64::MAX)
     }
 
     /// How old records are removed.

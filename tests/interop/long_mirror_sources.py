@@ -131,7 +131,7 @@ class Sources(unittest.TestCase):
         self.start()
         self.create("huge", 2, {"max.message.bytes": "20000000"})
         self.create("__debezium-heartbeat.shop")
-        for partition, sizes in enumerate(([1, 9_000_000, 1], [1, 1, 1])):
+        for partition, sizes in enumerate(([1, 17_000_000, 1], [1, 1, 1])):
             self.write("huge", partition, *sizes)
         self.flush()
         for group in ("billing", ""):

@@ -23,7 +23,7 @@ BROUGHT = {
     "index.interval.bytes": "4096",
     "local.retention.ms": "-2",
     "max.compaction.lag.ms": "86400000",
-    "max.message.bytes": "10485760",
+    "max.message.bytes": "50000000",
     "message.timestamp.after.max.ms": "3600000",
     "min.cleanable.dirty.ratio": "0.10",
     "min.insync.replicas": "1",
@@ -130,8 +130,8 @@ class Topics(unittest.TestCase):
                 admin.create(name, 1, 3, BROUGHT)
                 self.eventually(lambda admin=admin, name=name: self.set_for_topic(admin, name), BROUGHT | NORMALISED)
                 notes = self.described(name)["config_notes"]
-                self.assertEqual((notes["max.batch.bytes"], notes["retention.ms"]), ("acts as 8388608", "acts as 1"))
-                self.assertRegex(notes["compression.type"], "^no effect: ")
+                self.assertEqual((notes["max.batch.bytes"], notes["retention.ms"]), ("acts as 16777216", "acts as 1"))
+                self.assertRegex(notes["flush.ms"], "^no effect: ")
                 self.assertNotIn("segment.ms", notes)
                 admin.change(name, [("DELETE", setting, None) for setting in BROUGHT])
                 self.eventually(lambda admin=admin, name=name: self.set_for_topic(admin, name), {})

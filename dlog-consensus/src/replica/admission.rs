@@ -23,7 +23,7 @@ use raft_proto::eraftpb::{Entry, Message, MessageType};
 
 /// The most bytes of entries in one step; a single larger batch is still taken. They become one
 /// write, which must fit into one group of the journal.
-const STEP_BYTES_MAX: usize = limits::FRAME_PAYLOAD_BYTES_MAX;
+const STEP_BYTES_MAX: usize = limits::STANDARD_BATCH_BYTES_MAX + limits::KIB;
 /// When a client may retry after a refusal because of a missing leader or too many pending
 /// requests.
 const RETRY_SOON_MS: u32 = 20;

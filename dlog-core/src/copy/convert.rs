@@ -3,7 +3,7 @@
 
 use crate::batch::{self, Attributes, BATCH_CRC_START, BATCH_LENGTH_END, BATCH_MAGIC};
 use crate::batch_runs::SplitBatch;
-use crate::{BatchError, BatchHeader, BatchLimits, Offset, ProducerId};
+use crate::{BatchError, BatchHeader, BatchLimits, Offset, ProducerId, SizeClass};
 use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -50,7 +50,12 @@ pub struct Converted {
 ///
 /// # Errors
 /// If the first batch is unfit. A later one only ends the result, so the next fetch begins with it.
-pub fn convert(mut rest: &[u8], from: Offset, mut aborts: Vec<(Offset, ProducerId)>) -> Result<Converted, Unfit> {
+pub fn convert(
+    mut rest: &[u8],
+    from: Offset,
+    mut aborts: Vec<(Offset, ProducerId)>,
+    class: SizeClass,
+) -> Result<Converted, Unfit> {
     aborts.sort_unstable();
     let (mut aborts, mut aborting) = (aborts.into_iter().peekable(), BTreeSet::new());
     let mut converted = Converted { batches: Vec::new(), next: from };
@@ -63,28 +68,28 @@ pub fn convert(mut rest: &[u8], from: Offset, mut aborts: Vec<(Offset, ProducerI
             if header.is_control() {
                 aborting.remove(&producer);
             } else if !(header.is_transactional() && aborting.contains(&producer)) {
-                converted.batches.extend(convert_batch(header, batch, converted.next)?);
+                converted.batches.extend(convert_batch(header, batch, converted.next, class)?);
             }
             Ok(header.next_offset())
         });
         match taken {
             Ok(next) => converted.next = converted.next.max(next),
             Err(_) if converted.next > from => break,
-            Err(error) => return Err(Unfit { offset: from, error, rest: salvage(batch, from) }),
+            Err(error) => return Err(Unfit { offset: from, error, rest: salvage(batch, from, class) }),
         }
     }
     Ok(converted)
 }
 
 /// The records of an unfit batch that are intact and small enough.
-fn salvage(batch: &[u8], from: Offset) -> Converted {
+fn salvage(batch: &[u8], from: Offset, class: SizeClass) -> Converted {
     let Ok(header) = check(batch) else {
         // In the older formats, the first field is the offset of the last record.
         let last = batch.first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes));
         let more = BatchHeader::decode(batch).map_or(0, |header| header.last_offset_delta);
         return Converted { batches: Vec::new(), next: Offset(last.saturating_add(u64::from(more) + 1)) };
     };
-    let split = SplitBatch::with_holes(&without_producer(header, batch).1, true);
+    let split = SplitBatch::with_holes(&without_producer(header, batch).1, class, true);
     let batches = split.map_or_else(|_| Vec::new(), |split| split.runs(|offset| offset >= from));
     Converted { batches, next: header.next_offset() }
 }
@@ -122,15 +127,21 @@ fn check(batch: &[u8]) -> Result<BatchHeader, BatchError> {
 ///
 /// # Errors
 /// If the batch must be split, and its records can't be decoded or one is too large.
-pub fn convert_batch(old: BatchHeader, batch: &[u8], from: Offset) -> Result<Vec<(BatchHeader, Bytes)>, BatchError> {
+pub fn convert_batch(
+    old: BatchHeader,
+    batch: &[u8],
+    from: Offset,
+    class: SizeClass,
+) -> Result<Vec<(BatchHeader, Bytes)>, BatchError> {
     if old.is_control() || old.record_count == 0 || old.next_offset() <= from {
         return Ok(Vec::new());
     }
     let (header, copy) = without_producer(old, batch);
-    let fits = copy.len() <= BatchLimits::HARD.bytes && header.check_counts(BatchLimits::HARD).is_ok();
+    // A large batch is split even for a topic that would take it, so only a large record needs one.
+    let fits = SizeClass::of(copy.len()) == SizeClass::Standard && header.check_counts(BatchLimits::HARD).is_ok();
     // A delete horizon stands in the place of the first record's time stamp.
     if fits && old.base_offset >= from && !old.attributes.delete_horizon {
         return Ok(vec![(header, copy)]);
     }
-    Ok(SplitBatch::with_holes(&copy, false)?.runs(|offset| offset >= from))
+    Ok(SplitBatch::with_holes(&copy, class, false)?.runs(|offset| offset >= from))
 }

@@ -1,6 +1,7 @@
 //! Batches as Kafka's cleaner and its transactions leave them, and the calls that copy them.
 
 use super::*;
+use crate::SizeClass::{Large, Standard};
 use crate::batch::{Attributes, BATCH_HEADER_BYTES, BATCH_LENGTH_END, decode_records, validate_records, write_header};
 use crate::limits::MIB;
 use crate::{BatchError, Record};
@@ -41,7 +42,7 @@ fn plain(offsets: &[u64]) -> Vec<u8> {
 /// The offsets in each converted batch, and the next offset.
 fn offsets(fetched: &[u8], from: u64, aborts: &[u64]) -> (Vec<Vec<u64>>, u64) {
     let aborts = aborts.iter().map(|first| (Offset(*first), ProducerId(7))).collect();
-    let converted = convert(fetched, Offset(from), aborts).expect("fit");
+    let converted = convert(fetched, Offset(from), aborts, Standard).expect("fit");
     let of_batch = |(header, batch): &(BatchHeader, Bytes)| {
         assert_eq!(validate_records(batch), Ok(*header));
         assert_eq!((header.producer(), header.attributes), (None, Attributes::default()));
@@ -77,7 +78,7 @@ fn the_batches_before_a_cut_or_unfit_one_are_copied() {
     for second in [&plain(&[1])[..30], &damaged, &old, &huge] {
         assert_eq!(offsets(&[&plain(&[0]), second].concat(), 0, &[]), (vec![vec![0]], 1));
     }
-    let error = |batch| convert(batch, Offset(1), Vec::new()).expect_err("unfit").error;
+    let error = |batch| convert(batch, Offset(1), Vec::new(), Standard).expect_err("unfit").error;
     assert!(matches!(error(&damaged), BatchError::Checksum { .. }));
     assert_eq!((error(&old), error(&huge).code()), (BatchError::Magic(1), crate::ErrorCode::BatchTooLarge));
 }
@@ -85,7 +86,7 @@ fn the_batches_before_a_cut_or_unfit_one_are_copied() {
 #[test]
 fn skipping_an_unfit_batch_gives_up_no_more_than_it_must() {
     let skipped = |batch: &[u8]| {
-        let (rest, skipped) = convert(batch, Offset(1), Vec::new()).expect_err("unfit").skip(Offset(9));
+        let (rest, skipped) = convert(batch, Offset(1), Vec::new(), Standard).expect_err("unfit").skip(Offset(9));
         let kept = Vec::from_iter(rest.batches.iter().map(|(header, _)| header.base_offset.0));
         (kept, Vec::from_iter(skipped.into_iter().flatten()), rest.next.0)
     };
@@ -99,6 +100,7 @@ fn skipping_an_unfit_batch_gives_up_no_more_than_it_must() {
     let batch_length = (mixed.len() - BATCH_LENGTH_END) as u32;
     write_header(&mut mixed, BatchHeader { batch_length, ..header });
     assert_eq!(skipped(&mixed), (vec![1, 3], vec![2], 4));
+    assert_eq!(convert(&mixed, Offset(1), Vec::new(), Large).expect("fit").batches.len(), 3);
     let mut damaged = plain(&[1, 700]);
     damaged[BATCH_HEADER_BYTES] = 0;
     assert_eq!(skipped(&damaged), (vec![], Vec::from_iter(1..9), 9));
@@ -107,7 +109,8 @@ fn skipping_an_unfit_batch_gives_up_no_more_than_it_must() {
 #[test]
 fn a_long_gap_takes_several_calls() {
     let far = 2 * GAP_MAX + 9;
-    let batches = convert(&[plain(&[0]), plain(&[far])].concat(), Offset::ZERO, Vec::new()).expect("fit").batches;
+    let batches =
+        convert(&[plain(&[0]), plain(&[far])].concat(), Offset::ZERO, Vec::new(), Standard).expect("fit").batches;
     let mut backlog = Backlog { end: Offset::ZERO, batches: batches.into(), reach: Offset(far + 5) };
     let calls = std::iter::from_fn(|| backlog.next_call().inspect(|(_, end)| backlog.appended(*end)));
     let calls = Vec::from_iter(calls.map(|(batches, end)| (batches.len(), end.0)));
@@ -129,7 +132,7 @@ proptest! {
         let mut fetched = plain(&[3, 4, 6, 9]);
         *at.get_mut(&mut fetched) = byte;
         let fetched = batch::stamp_max_timestamp(&fetched, TimestampMs(9));
-        for (header, batch) in convert(&fetched, Offset(4), Vec::new()).map_or(Vec::new(), |it| it.batches) {
+        for (header, batch) in convert(&fetched, Offset(4), Vec::new(), Standard).map_or(Vec::new(), |it| it.batches) {
             prop_assert_eq!(batch::validate(&batch, crate::BatchLimits::HARD), Ok(header));
         }
     }

@@ -7,7 +7,7 @@ use super::Selection;
 use crate::batch::{BATCH_HEADER_BYTES, BatchError, BatchLimits, validate};
 use crate::batch_records::{Records, decode_records_within};
 use crate::batch_runs::{RUN_BYTES_MAX, Source};
-use crate::limits::{BATCH_BYTES_MAX, MIB, RECORD_OVERHEAD_BYTES_MAX};
+use crate::limits::MIB;
 use crate::record::RecordSpan;
 use crate::{CodecError, Offset, TimestampMs, varint};
 use bytes::Bytes;
@@ -147,7 +147,7 @@ impl Scan<'_> {
         let Some(last) = run.spans.last() else { return Ok(true) };
         let built = if run.spans.len() == source.header.record_count as usize && !source.omits_values {
             Bytes::copy_from_slice(batch)
-        } else if source.content_bytes(last) <= BATCH_BYTES_MAX - RECORD_OVERHEAD_BYTES_MAX {
+        } else if source.fits_alone(last) {
             source.build(&run.spans).1
         } else {
             return Err(Unscannable::Unsplittable);

@@ -29,7 +29,7 @@ fn selection() -> Selection {
 }
 
 fn scan(selection: &Selection) -> Scan<'_> {
-    Scan { selection, stop_at: None, bytes_max: MIB, decompressed_max: 16 * MIB }
+    Scan { selection, stop_at: None, bytes_max: MIB, decompressed_max: 32 * MIB }
 }
 
 /// Batches with gaps between them.
@@ -100,7 +100,7 @@ fn a_scan_ends_before_what_it_cannot_split() {
     let small = |base| batch(Codec::None, base, &[record(true, 1, Some(9)), record(false, 1, None)], None);
     let mut damaged = small(2).to_vec();
     damaged[70] ^= 1;
-    let huge = batch(Codec::Lz4, 2, &[record(true, 1, Some(9 * MIB)), record(false, 1, None)], None);
+    let huge = batch(Codec::Lz4, 2, &[record(true, 1, Some(17 * MIB)), record(false, 1, None)], None);
     let selection = selection();
     for obstacle in [damaged.into(), huge.clone()] {
         let log = [small(0), obstacle];

@@ -4,13 +4,17 @@
 mod lanes;
 
 use bytes::Bytes;
-use dlog_core::TimestampMs;
 use dlog_core::batch::{self, BatchError, BatchHeader, BatchLimits, TimestampType};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::limits::RECORD_OVERHEAD_BYTES_MAX;
 use dlog_core::table::KeyRule;
+use dlog_core::{Codec, CodecError, RecordError, SizeClass, TimestampMs};
 use dlog_replication::catalogue::TopicInfo;
 use lanes::LANES;
 use tokio::time::Instant;
+
+/// A smaller batch isn't compressed: a codec's own header would take most of the gain.
+const COMPRESSED_FROM_BYTES: usize = 256;
 
 /// The source of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,6 +34,19 @@ pub enum NotAdmitted {
     Key(String),
     /// They weren't checked; the batch may be sent again.
     Unchecked(ErrorDetail),
+}
+
+impl NotAdmitted {
+    /// The least batch that would hold the records, if their size is the reason.
+    pub(super) fn needed_bytes(&self) -> Option<usize> {
+        match self {
+            NotAdmitted::Invalid(BatchError::Codec(CodecError::TooLarge { max, .. })) => Some(max + 1),
+            NotAdmitted::Invalid(BatchError::Record { error: RecordError::TooLarge { size, .. }, .. }) => {
+                Some(size + RECORD_OVERHEAD_BYTES_MAX)
+            }
+            _ => None,
+        }
+    }
 }
 
 impl From<NotAdmitted> for ErrorDetail {
@@ -67,9 +84,14 @@ pub fn check_batch(bytes: &[u8], topic: &TopicInfo, may_restore: impl FnOnce() -
 ///
 /// # Errors
 /// [`NotAdmitted`]; the batch waits for a thread no longer than until `deadline`.
-pub async fn check_records(batch: Bytes, origin: Origin, deadline: Instant) -> Result<Bytes, NotAdmitted> {
+pub async fn check_records(
+    batch: Bytes,
+    origin: Origin,
+    class: SizeClass,
+    deadline: Instant,
+) -> Result<Bytes, NotAdmitted> {
     let header = BatchHeader::decode(&batch).map_err(NotAdmitted::Invalid)?;
-    match LANES.check(header, &batch, deadline).await {
+    match LANES.check(header, &batch, class, deadline).await {
         Ok(greatest) => Ok(with_greatest(&header, batch, greatest)),
         Err(NotAdmitted::Invalid(_)) if origin == Origin::Backup => Ok(batch),
         Err(error) => Err(error),
@@ -80,12 +102,26 @@ pub async fn check_records(batch: Bytes, origin: Origin, deadline: Instant) -> R
 pub(super) async fn check_table_records(
     batch: Bytes,
     rule: KeyRule,
+    class: SizeClass,
     deadline: Instant,
 ) -> Result<(Bytes, Vec<u32>), NotAdmitted> {
     let header = BatchHeader::decode(&batch).map_err(NotAdmitted::Invalid)?;
-    let check = move |header: &BatchHeader, batch: &[u8], memory_max| rule.check_records(header, batch, memory_max);
-    let (greatest, keys) = LANES.check_with(check, header, &batch, deadline).await?;
+    let check =
+        move |header: &BatchHeader, batch: &[u8], memory_max| rule.check_records(header, batch, class, memory_max);
+    let (greatest, keys) = LANES.check_with(check, header, &batch, class, deadline).await?;
     Ok((with_greatest(&header, batch, greatest), keys.map_err(NotAdmitted::Key)?))
+}
+
+/// Compresses a checked batch, unless its producer has done so or it gains nothing.
+pub(super) async fn compress(batch: Bytes, codec: Codec, deadline: Instant) -> Result<Bytes, NotAdmitted> {
+    if codec == Codec::None || batch.len() < COMPRESSED_FROM_BYTES {
+        return Ok(batch);
+    }
+    let header = BatchHeader::decode(&batch).map_err(NotAdmitted::Invalid)?;
+    if header.codec() != Codec::None {
+        return Ok(batch);
+    }
+    Ok(LANES.compress(header, &batch, codec, deadline).await?.unwrap_or(batch))
 }
 
 fn with_greatest(header: &BatchHeader, batch: Bytes, greatest: TimestampMs) -> Bytes {
@@ -138,7 +174,7 @@ mod tests {
     }
 
     async fn admitted(batch: &Bytes, origin: Origin) -> Result<Bytes, ErrorDetail> {
-        Ok(check_records(batch.clone(), origin, Instant::now() + Duration::from_secs(60)).await?)
+        Ok(check_records(batch.clone(), origin, SizeClass::Standard, Instant::now() + Duration::from_secs(60)).await?)
     }
 
     #[tokio::test]
@@ -177,6 +213,25 @@ mod tests {
                 let batch = batch::stamp_max_timestamp(&right, TimestampMs(sent));
                 assert_eq!(admitted(&batch, Origin::Producer).await.as_ref(), Ok(&right), "{codec} {sent}");
             }
+        }
+    }
+
+    #[tokio::test]
+    async fn compression_changes_nothing_but_the_encoding() {
+        let deadline = Instant::now() + Duration::from_secs(60);
+        let sent_with = |codec, bytes| {
+            let mut builder = BatchBuilder::new(codec).producer(ProducerId(7), 3, 40);
+            builder.set_transactional(true);
+            builder.push(&Record::new(TimestampMs(1), vec![7; bytes]).with_key("k")).expect("fits");
+            builder.build().expect("one record")
+        };
+        for codec in Codec::ALL {
+            let stored = compress(sent_with(Codec::None, 9000), codec, deadline).await.expect("in time");
+            assert_eq!(stored, sent_with(codec, 9000));
+        }
+        for (codec, bytes, why) in [(Codec::Lz4, 90_000, "compressed"), (Codec::None, 9 << 20, "the ratio")] {
+            let sent = sent_with(codec, bytes);
+            assert!(compress(sent.clone(), Codec::Zstd, deadline).await.expect("in time") == sent, "{why}");
         }
     }
 

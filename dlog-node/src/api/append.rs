@@ -16,7 +16,7 @@ use dlog_core::batch::{BatchHeader, TimestampType};
 use dlog_core::error::{ErrorCode, ErrorDetail, ErrorReason, Stage};
 use dlog_core::table::{Guard, KeyRule};
 use dlog_core::transaction::InTransaction;
-use dlog_core::{LogId, Offset, PartitionIndex, RequestId, TimestampMs};
+use dlog_core::{Codec, LogId, Offset, PartitionIndex, RequestId, SizeClass, TimestampMs, TopicId};
 use dlog_protocol::{Acks, TopicRef};
 use dlog_replication::catalogue::{Catalogue, TopicInfo};
 use std::sync::Arc;
@@ -76,6 +76,10 @@ pub struct Checked {
     /// sets it to `false`, because dlog's own clients need the error.
     pub any_first_sequence: bool,
     pub origin: Origin,
+    topic: TopicId,
+    pub(super) class: SizeClass,
+    /// The codec for a producer's uncompressed batch.
+    codec: Codec,
     bound: SizeLimit,
     append_time: Option<TimestampMs>,
     /// For a table: which keys the partition takes, and the hashes of the batch's.
@@ -90,18 +94,49 @@ impl Checked {
     pub(super) fn new(catalogue: &Catalogue, topic: &TopicInfo, log: LogId, origin: Origin) -> Checked {
         let bound = SizeLimit { as_of: catalogue.applied(), bytes: topic.settings.bound_bytes() };
         let (append_time, rule, keys, guard, after) = Default::default();
-        Checked { log, any_first_sequence: false, origin, bound, append_time, rule, keys, guard, after }
+        let (topic, class, codec) = (topic.topic, topic.settings.size_class(), topic.settings.compression());
+        Checked {
+            log,
+            any_first_sequence: false,
+            origin,
+            topic,
+            class,
+            codec,
+            bound,
+            append_time,
+            rule,
+            keys,
+            guard,
+            after,
+        }
     }
 
-    /// Runs [`admission::check_records`]. For a table, it also checks the keys.
+    /// Checks the records, and returns the batch as it is to be stored.
     ///
     /// # Errors
     /// Why the records are refused.
-    pub async fn check_records(&mut self, batch: Bytes, deadline: Instant) -> Result<Bytes, NotAdmitted> {
+    pub async fn admit(
+        &mut self,
+        context: &NodeContext,
+        batch: Bytes,
+        deadline: Instant,
+    ) -> Result<Bytes, NotAdmitted> {
+        let batch = self.check_records(batch, deadline).await.inspect_err(|error| {
+            if let Some(bytes) = error.needed_bytes()
+                && let Some(topic) = context.catalogue().topic(self.topic)
+            {
+                context.note_oversized(topic, bytes);
+            }
+        })?;
+        if self.origin == Origin::Backup { Ok(batch) } else { admission::compress(batch, self.codec, deadline).await }
+    }
+
+    /// Runs [`admission::check_records`]. For a table, it also checks the keys.
+    async fn check_records(&mut self, batch: Bytes, deadline: Instant) -> Result<Bytes, NotAdmitted> {
         let Some(rule) = self.rule.filter(|_| self.origin == Origin::Producer) else {
-            return admission::check_records(batch, self.origin, deadline).await;
+            return admission::check_records(batch, self.origin, self.class, deadline).await;
         };
-        let (batch, keys) = admission::check_table_records(batch, rule, deadline).await?;
+        let (batch, keys) = admission::check_table_records(batch, rule, self.class, deadline).await?;
         self.keys = Some(keys.into());
         Ok(batch)
     }
@@ -148,13 +183,13 @@ pub async fn submit(
     let refused = |error| AppendError { log, error };
     let bytes = submission.batch.len().max(REQUEST_BYTES_MIN);
     let in_flight = reserve_in_flight(connection, bytes, submission.deadline).await.map_err(refused)?;
-    let admitted = checked.check_records(submission.batch, submission.deadline).await;
+    let admitted = checked.admit(context, submission.batch, submission.deadline).await;
     submission.batch = admitted.map_err(|error| refused(error.into()))?;
     hand_over(context, submission, checked, Some(in_flight), None).map_err(refused)
 }
 
 /// Checks the caller's permission and the batch's header, and finds its log. The batch then counts
-/// against the caller's quota. [`Checked::check_records`] must follow.
+/// against the caller's quota. [`Checked::admit`] must follow.
 ///
 /// # Errors
 /// The reason for the refusal, with outcome rejected.
@@ -171,7 +206,8 @@ pub fn check(context: &NodeContext, caller: &Caller, submission: &Submission) ->
     }
     let may_restore =
         || context.auth.is_open() || caller.has(Permission::topic(Operation::AlterConfigs, topic.name.as_str()));
-    let origin = admission::check_batch(&submission.batch, topic, may_restore).map_err(refused)?;
+    let origin = admission::check_batch(&submission.batch, topic, may_restore);
+    let origin = origin.inspect_err(|_| context.note_oversized(topic, submission.batch.len())).map_err(refused)?;
     check_producer(&catalogue, topic, &submission.batch).map_err(refused)?;
     check_transaction(context, caller, submission).map_err(refused)?;
     caller.charge(Direction::Produce, submission.batch.len());
@@ -181,7 +217,7 @@ pub fn check(context: &NodeContext, caller: &Caller, submission: &Submission) ->
 }
 
 /// Passes a batch to its shard that a node has built itself. Only the hard limits apply to it.
-pub(super) fn submit_own(
+pub(super) async fn submit_own(
     context: &NodeContext,
     topic: &TopicInfo,
     partition: PartitionIndex,
@@ -194,6 +230,7 @@ pub(super) fn submit_own(
     dlog_core::batch::validate_records(&batch).map_err(|error| invalid_argument(error.to_string()))?;
     let append_time = (topic.settings.timestamp_type() == TimestampType::Append).then(wall_clock);
     let checked = Checked { append_time, ..Checked::new(&catalogue, topic, log, Origin::Producer) };
+    let batch = admission::compress(batch, checked.codec, deadline).await?;
     let topic = TopicRef::Id(topic.topic);
     let submission = Submission { topic, partition, batch, acks: Acks::Quorum, transaction: None, deadline };
     hand_over(context, submission, checked, None, None)

@@ -53,7 +53,11 @@ pub async fn append(
     caller.charge(Direction::Produce, request.batches.iter().map(Bytes::len).sum());
     let mut batches = place(&request)?;
     for (_, batch) in &mut batches {
-        *batch = checked.check_records(batch.clone(), deadline).await?;
+        if batch.len() > checked.class.batch_bytes_max() {
+            let text = "a batch above 8 MiB needs a max.batch.bytes above that, set after the upgrade to 0.6";
+            return Err(ErrorDetail::rejected(ErrorCode::BatchTooLarge, Stage::Admission, text));
+        }
+        *batch = checked.admit(context, batch.clone(), deadline).await?;
     }
     // All are queued before the first wait, so that they share a sync.
     let submitted = Vec::from_iter(batches.into_iter().map(|(after, batch)| {

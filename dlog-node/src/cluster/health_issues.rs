@@ -15,6 +15,7 @@ use crate::metrics::process;
 use crate::shard::replicas::{CompactionStatus, Difference, ReplicaHandle};
 use crate::state::context::NodeContext;
 use crate::state::groups::TopicLag;
+use crate::state::oversized::{Refusals, is_oversized};
 use crate::state::view::INSECURE;
 use dlog_consensus::{Role, Status};
 use dlog_core::{Inodes, LogId, Space, text};
@@ -48,7 +49,7 @@ pub fn health_issues(context: &NodeContext) -> Vec<NodeTrouble> {
     let all = all.chain(stalls::issues(context)).chain(lookups(context)).chain(mirrors::issues(context));
     let all =
         all.chain(damaged(context)).chain(different(context)).chain(lost(context)).chain(fullness::issues(context));
-    let all = all.chain(super::queues::issues(context)).chain(addresses::issues(context));
+    let all = all.chain(super::queues::issues(context)).chain(addresses::issues(context)).chain(oversized(context));
     all.chain(compaction(context)).chain(super::transactions::stuck(context)).chain(tier::issues(context)).collect()
 }
 
@@ -101,6 +102,28 @@ fn compaction_keeps_records(status: &CompactionStatus, subject: impl Fn() -> Str
         next: "correct the producer that wrote them; only `dlog topic trim` or retention deletes such records".into(),
         warning: true,
     })
+}
+
+fn oversized(context: &NodeContext) -> Vec<NodeTrouble> {
+    let catalogue = context.catalogue();
+    let issue = |(topic, Refusals { count, largest_bytes, .. })| {
+        let topic = catalogue.topic(topic).filter(|topic| is_oversized(topic, largest_bytes))?;
+        let limit = topic.settings.max_batch_bytes();
+        Some(NodeTrouble {
+            code: "batches_refused".into(),
+            subject: format!("{} on {}", topic.name, context.config.name),
+            detail: format!(
+                "max.batch.bytes acts as {limit}, so batches that it allows were refused: {count}, the largest of \
+                 at least {largest_bytes} bytes"
+            ),
+            next: format!(
+                "keep its producers' batches and records below 16 MiB, then: {}",
+                text::command("dlog topic alter", &[topic.name.as_str()], "--config max.batch.bytes=16MiB")
+            ),
+            warning: true,
+        })
+    };
+    context.oversized.recent().into_iter().filter_map(issue).take(REASONS_PER_CODE_MAX).collect()
 }
 
 fn certificate_ends(context: &NodeContext) -> Option<NodeTrouble> {

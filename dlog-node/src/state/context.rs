@@ -62,6 +62,7 @@ pub struct NodeContext {
     /// The unique ids that the node gives to clients.
     pub(crate) ids: Arc<Ids>,
     pub(crate) tables: Arc<Tables>,
+    pub(crate) oversized: Arc<super::oversized::Oversized>,
     /// When a consumer of this node's rack last fetched from a follower here.
     pub(crate) rack_read_at: Arc<std::sync::Mutex<Option<std::time::Instant>>>,
     /// Unary calls to other nodes.

@@ -42,7 +42,7 @@ impl TopicDefaults {
         let changed = TopicDefaults {
             partitions: set.partitions.unwrap_or(self.partitions),
             replicas: set.replicas.unwrap_or(self.replicas),
-            settings: self.settings.altered(&changes).map_err(refuse_setting)?,
+            settings: self.settings.altered(&changes).map_err(refuse_setting)?.activated(&set.settings, crate::LEVEL),
         };
         changed.check()?;
         changed.settings.check_guarantees(given_or(changed.replicas, replicas)).map_err(refuse_setting)?;

@@ -188,6 +188,7 @@ pub(crate) fn check_create(
     let settings = create.settings.clone().unwrap_or_default();
     check_settings(&settings)?;
     tiering::check_policy(&settings)?;
+    let settings = settings.clone().activated(&settings, level);
     let requested_at = TimestampMs(create.requested_at_ms);
     Ok(Some(CreatePlan { name, partitions, replicas, settings, requested_at, chosen: !create.assignment.is_empty() }))
 }
@@ -333,7 +334,7 @@ impl Topics {
     }
 
     /// Checks an `AlterTopic` command. Returns the topic, and its settings after the change.
-    pub(crate) fn check_alter(&self, alter: &AlterTopic) -> Result<(&TopicInfo, TopicSettings), Rejection> {
+    pub(crate) fn check_alter(&self, alter: &AlterTopic, level: u32) -> Result<(&TopicInfo, TopicSettings), Rejection> {
         let info = self.find(&alter.namespace, &alter.name, alter.topic)?;
         let settings = alter.settings.clone().unwrap_or_default();
         check_settings(&settings)?;
@@ -342,7 +343,7 @@ impl Topics {
             let message = "no setting to change was given; write --config key=value";
             return Err(Rejection::new(RejectionCode::InvalidArgument, message));
         }
-        Ok((info, info.settings.altered(&wanted).map_err(refuse_setting)?))
+        Ok((info, info.settings.altered(&wanted).map_err(refuse_setting)?.activated(&wanted.settings, level)))
     }
 
     /// Replaces an existing topic, whose name and partitions stay the same.

@@ -2,7 +2,7 @@
 
 use super::{Reason, Reasons};
 use crate::catalogue::{Catalogue, REPLICAS_DEFAULT, TopicInfo};
-use crate::level::{LEVEL_OF_COMPACTION, LEVEL_OF_RESIZING};
+use crate::level::{LEVEL_OF_BATCH_SETTINGS, LEVEL_OF_COMPACTION, LEVEL_OF_RESIZING};
 use dlog_core::text;
 
 /// Warnings for topics with one replica, once the cluster has enough nodes to survive the loss of
@@ -18,6 +18,21 @@ pub(super) fn single_replica(catalogue: &Catalogue) -> Vec<Reason> {
         let detail = "it has one replica: a partition stops with its node, and is lost with that node's disk";
         let next = format!("{first}{}", text::command("dlog topic alter", &[info.name.as_str()], &flags));
         warnings.add(Reason::new("topic_single_replica", info.name.as_str(), detail, next));
+    }
+    warnings.finish()
+}
+
+/// Warnings for settings that were stored before they had an effect.
+pub(super) fn inactive_settings(catalogue: &Catalogue) -> Vec<Reason> {
+    let first = if catalogue.level() < LEVEL_OF_BATCH_SETTINGS { "finish the upgrade, then " } else { "" };
+    let mut warnings = Reasons::default();
+    for info in catalogue.topics() {
+        for (name, value) in info.settings.inactive() {
+            let detail = format!("{name}={value} isn't applied, because it was set before the upgrade to 0.6");
+            let again = text::command("dlog topic alter", &[info.name.as_str()], &format!("--config {name}={value}"));
+            let next = format!("{first}set it again if its readers can take such batches: {again}");
+            warnings.add(Reason::new("topic_setting_inactive", info.name.as_str(), detail, next));
+        }
     }
     warnings.finish()
 }

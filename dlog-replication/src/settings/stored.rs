@@ -5,12 +5,12 @@
 
 use super::table::{SETTINGS, SYNCED, Setting};
 use super::values::{Number, UNLIMITED, Values};
-use super::{CleanupPolicy, DISCARD, MIN_IN_SYNC, SettingError};
+use super::{CleanupPolicy, DISCARD, MAX_BATCH_BYTES, MIN_IN_SYNC, SettingError};
 use crate::level::{LEVEL_OF_COPIES, LEVEL_OF_COPY_NOTES, LEVEL_OF_FNV, LEVEL_OF_TABLES};
 use dlog_core::batch::TimestampType;
-use dlog_core::copy;
 use dlog_core::partitioner::Partitioner;
 use dlog_core::table::PARTITIONER;
+use dlog_core::{SizeClass, copy};
 use prost::Message;
 use std::collections::BTreeMap;
 
@@ -48,6 +48,9 @@ pub struct TopicSettings {
     /// Normal texts by dlog's names.
     #[prost(btree_map = "string, string", tag = "9")]
     further: BTreeMap<String, String>,
+    /// The names of the settings that took effect at level 7 (`batches`).
+    #[prost(string, repeated, tag = "10")]
+    pub(super) activated: Vec<String>,
 }
 
 impl Setting {
@@ -66,6 +69,9 @@ impl Setting {
     /// The number for a value in the setting's own field, if that can hold it.
     fn encode(&self, value: &str) -> Option<u64> {
         let from_1 = |at: usize| at as u64 + 1;
+        if self.name == MAX_BATCH_BYTES && value.parse().map(SizeClass::of) == Ok(SizeClass::Large) {
+            return None;
+        }
         match self.values {
             Values::Number(_) if value == UNLIMITED => Some(SPECIAL),
             Values::Number(_) if self.values.beyond_limit(value).is_some() => None,

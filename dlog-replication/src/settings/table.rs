@@ -3,7 +3,7 @@
 //! unless dlog behaves differently.
 
 use super::values::{Number, Unit, Values};
-use super::{DISCARD, MIN_IN_SYNC, REMOTE_STORAGE, SettingError};
+use super::{COMPRESSION, DISCARD, MIN_IN_SYNC, REMOTE_STORAGE, SettingError};
 use dlog_core::copy;
 use dlog_core::limits::{
     BATCH_BYTES_DEFAULT, BATCH_BYTES_MAX, BATCH_BYTES_MIN, SEGMENT_BYTES_DEFAULT, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN,
@@ -32,7 +32,7 @@ const LONG: i64 = i64::MAX;
 const DAY: i64 = 86_400_000;
 const CENTURY: i64 = 36_500 * DAY;
 
-const AS_SENT: &str = "batches are stored as their producer compressed them";
+const ONE_LEVEL: &str = "dlog compresses at the default level";
 pub(super) const SYNCED: &str = "every record is synced before it counts as committed";
 const OWN_FILES: &str = "dlog manages its segment and index files itself";
 const ONE_FORMAT: &str = "dlog has one record format";
@@ -56,6 +56,7 @@ const PARTITIONERS: [(&str, &str); 4] =
 /// value and its default.
 pub static SETTINGS: [Setting; 42] = [
     new("cleanup.policy", Values::Policy).field(6).broker("log.cleanup.policy"),
+    new(COMPRESSION, Values::Word(&CODECS)).broker(COMPRESSION),
     size("max.batch.bytes", 0, INT, BATCH_BYTES_DEFAULT as i64)
         .limits(BATCH_BYTES_MIN as i64, BATCH_BYTES_MAX as i64)
         .field(2)
@@ -109,10 +110,9 @@ pub static SETTINGS: [Setting; 42] = [
     new("follower.replication.throttled.replicas", Values::Replicas).ignored(OWN_RATE),
     new("leader.replication.throttled.replicas", Values::Replicas).ignored(OWN_RATE),
     // Records.
-    new("compression.type", Values::Word(&CODECS)).broker("compression.type").ignored(AS_SENT),
-    count("compression.gzip.level", -1, 9, -1).broker("compression.gzip.level").ignored(AS_SENT),
-    count("compression.lz4.level", 1, 17, 9).broker("compression.lz4.level").ignored(AS_SENT),
-    count("compression.zstd.level", -131_072, 22, 3).broker("compression.zstd.level").ignored(AS_SENT),
+    count("compression.gzip.level", -1, 9, -1).broker("compression.gzip.level").ignored(ONE_LEVEL),
+    count("compression.lz4.level", 1, 17, 9).broker("compression.lz4.level").ignored(ONE_LEVEL),
+    count("compression.zstd.level", -131_072, 22, 3).broker("compression.zstd.level").ignored(ONE_LEVEL),
     time("message.timestamp.after.max.ms", 0, LONG, LONG)
         .broker("log.message.timestamp.after.max.ms")
         .ignored(ANY_TIME),

@@ -110,7 +110,7 @@ fn a_value_beyond_a_limit_reads_back_and_acts_as_the_limit() {
     assert_eq!((settings.max_batch_bytes(), settings.segment_bytes()), (8 << 20, 1 << 30));
     assert_eq!((settings.retention_bytes(), settings.retention_ms()), (Some(1024), Some(1)));
     assert!(config(&given).iter().all(|(key, value)| settings.listed(LEVEL)[key] == *value));
-    assert_eq!(settings.notes()["max.batch.bytes"], "acts as 8388608");
+    assert!(settings.notes()["max.batch.bytes"].starts_with("acts as 8388608 until"));
     let endless = parsed(&["retention.bytes=-7", "retention.ms=9223372036854775807"]);
     assert_eq!((endless.retention_bytes(), endless.retention_ms()), (None, None));
     assert_eq!(endless.notes(), config(&["retention.bytes=acts as unlimited", "retention.ms=acts as unlimited"]));
@@ -200,7 +200,7 @@ fn an_error_names_the_key_as_given_and_the_range() {
     let said = |pair: &str| TopicSettings::parse([pair]).expect_err(pair).to_string();
     assert_eq!(
         said("max.message.bytes=-1"),
-        "max.message.bytes is \"-1\"; allowed is a size from 0 to 2147483647; it takes effect from 1KiB to 8MiB"
+        "max.message.bytes is \"-1\"; allowed is a size from 0 to 2147483647; it takes effect from 1KiB to 16MiB"
     );
     assert!(said("segment.bytes=1").contains("a size from 64KiB") && said("segment.bytes=2GiB").contains("1GiB"));
     assert_eq!(said("timestamp.type=now"), "timestamp.type is \"now\"; allowed is create or append");

@@ -4,7 +4,7 @@ use super::Broker;
 use super::connection::Session;
 use super::handlers::handle;
 use super::request::{EncodedResponse, Fault, Request};
-use dlog_core::limits::BATCH_BYTES_MAX;
+use dlog_core::limits::STANDARD_BATCH_BYTES_MAX;
 use dlog_memory::{ELEMENT_BYTES, NoMemory, RESERVATION_BYTES_MAX, Reservation, heavy};
 use dlog_node::api::cluster::metadata;
 use kafka_protocol::messages::ApiKey;
@@ -17,7 +17,7 @@ pub fn is_heavy(broker: &Broker, request: &Request) -> bool {
         key => matches!(key, ApiKey::DescribeLogDirs | ApiKey::ListPartitionReassignments | ApiKey::ElectLeaders),
     };
     let partitions = if may_describe_all { broker.context().catalogue().partitions().len() } else { 0 };
-    request.bytes() > BATCH_BYTES_MAX || heavy::is_heavy(request.decoded_bytes() + partitions * ELEMENT_BYTES)
+    request.bytes() > STANDARD_BATCH_BYTES_MAX || heavy::is_heavy(request.decoded_bytes() + partitions * ELEMENT_BYTES)
 }
 
 /// Whether a request changes nothing, so that it can be handled twice or not at all.

@@ -7,9 +7,9 @@ use super::metadata::{broker_id, endpoint};
 use super::order::Order;
 use super::request::Fault;
 use super::{Broker, errors, topic_ids, transactions};
+use dlog_core::SizeClass;
 use dlog_core::batch::{self, BatchError, BatchHeader, BatchLimits, ProducerSequence};
 use dlog_core::error::{ErrorCode, ErrorDetail, Outcome, Stage};
-use dlog_core::limits::RECORD_VALUE_BYTES_MAX;
 use dlog_core::transaction::InTransaction;
 use dlog_core::{Codec, LogId, NodeId, Offset, PartitionIndex, RecordError, Term};
 use dlog_node::api::admission::{NotAdmitted, Origin};
@@ -214,18 +214,21 @@ async fn send(broker: &Broker, order: &Order, version: i16, mut submission: Subm
     };
     let (log, deadline) = (checked.log, submission.deadline.max(Instant::now() + CHECK_WAIT_MIN));
     checked.origin = Origin::Producer;
-    submission.batch =
-        match checked.check_records(submission.batch, deadline).await.inspect_err(|error| warn_of_key(broker, error)) {
-            Ok(batch) => batch,
-            Err(error) => {
-                let (is_invalid, error) = (is_invalid_record(&error), ErrorDetail::from(error));
-                let mut refusal = Refusal::of(broker, Some(log), &error);
-                if is_invalid {
-                    refusal.error = ResponseError::InvalidRecord.code();
-                }
-                return refused(Some(log), &error, refusal);
+    submission.batch = match checked
+        .admit(broker.context(), submission.batch, deadline)
+        .await
+        .inspect_err(|error| warn_of_key(broker, error))
+    {
+        Ok(batch) => batch,
+        Err(error) => {
+            let (is_invalid, error) = (is_invalid_record(&error), ErrorDetail::from(error));
+            let mut refusal = Refusal::of(broker, Some(log), &error);
+            if is_invalid {
+                refusal.error = ResponseError::InvalidRecord.code();
             }
-        };
+            return refused(Some(log), &error, refusal);
+        }
+    };
     let waits = producer.and_then(|producer| order.waits(log, producer));
     // As in Kafka, a producer that was silent for a day may go on with its next sequence number. An
     // error would end the producer. In the new protocol, every transaction begins with 0.
@@ -287,7 +290,7 @@ fn warn_of_key(broker: &Broker, error: &NotAdmitted) {
 fn is_invalid_record(error: &NotAdmitted) -> bool {
     match error {
         NotAdmitted::Invalid(BatchError::Record { error: RecordError::TooLarge { size, .. }, .. }) => {
-            *size <= RECORD_VALUE_BYTES_MAX
+            *size <= SizeClass::Standard.content_bytes_max()
         }
         NotAdmitted::Key(_) => true,
         _ => false,

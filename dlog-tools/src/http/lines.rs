@@ -17,7 +17,7 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
 /// The most bytes of one line.
-const LINE_BYTES_MAX: usize = 8 * MIB;
+const LINE_BYTES_MAX: usize = 16 * MIB;
 /// Bytes of lines that are received together.
 const CHUNK_BYTES: usize = 512 * KIB;
 /// How long a line waits for others.
@@ -118,7 +118,7 @@ impl Progress {
                 until = Instant::now() + body::TIME_MAX;
             }
             if self.waiting.len() - whole > LINE_BYTES_MAX {
-                return Err(Problem::too_large("a line has at most 8 MiB"));
+                return Err(Problem::too_large("a line has at most 16 MiB"));
             }
         }
         // The rest is copied, or it would keep the whole buffer.

@@ -133,7 +133,7 @@ async fn read_first(source: &Kafka, fetcher: &Fetcher, metadata: &Metadata, topi
     let from = Offset(bounds.log_start);
     match fetcher.fetch(source, route, from, false).await {
         Ok(fetched) => {
-            let unfit = copy::convert(&fetched.records, from, fetched.aborts).err()?;
+            let unfit = copy::convert(&fetched.records, from, fetched.aborts, dlog_core::SizeClass::Large).err()?;
             found(
                 format!("{name}/{}: {unfit}", route.partition),
                 "let those records expire, skip them with `run --accept-loss`",

@@ -5,6 +5,7 @@ use super::Mirror;
 use super::reader::{Digest, Reader, digests};
 use anyhow::Context;
 use dlog_client::{BatchStream, CopyTarget, OffsetsQuery};
+use dlog_core::SizeClass;
 use std::ops::Range;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -66,7 +67,12 @@ impl Tail {
         let mut expected = self.last.filter(|last| last.offset >= reader.bounds.log_start);
         reader.position = self.last.map_or(self.log_start, |last| last.offset).max(reader.bounds.log_start);
         while reader.position < self.end {
-            let chunk = reader.next().await?;
+            let mut chunk = reader.next().await?;
+            // A large record may have been skipped with `--accept-loss` before the copy could take it.
+            chunk.batches.retain(|(header, batch)| {
+                SizeClass::of(batch.len()) == SizeClass::Standard
+                    || expected.is_some_and(|last| last.offset == header.base_offset.0)
+            });
             for found in chunk.batches.iter().flat_map(digests).take_while(|found| found.offset < self.end) {
                 let why = match expected.take_if(|last| last.offset == found.offset) {
                     Some(last) if last != found => "another record than dlog",

@@ -255,6 +255,7 @@ impl Partition {
             self.lose(mirror, tail.end..source.log_start, false).await?;
         }
         reader.skips_unfit = mirror.options.accepts_loss;
+        reader.copies_to = Some(self.target.topic.clone());
         reader.position = tail.end.max(source.log_start);
         Ok(reader)
     }

@@ -4,6 +4,7 @@ use super::Mirror;
 use crate::kafka::{Bounds, Error, Route};
 use anyhow::{Context, ensure};
 use bytes::Bytes;
+use dlog_core::SizeClass;
 use dlog_core::batch::{BATCH_HEADER_BYTES, decode_records};
 use dlog_core::copy::{Converted, convert};
 use dlog_core::{BatchHeader, Offset};
@@ -21,6 +22,8 @@ pub struct Reader<'a> {
     pub position: u64,
     /// Whether it passes records that dlog can't take. Otherwise they are an error.
     pub skips_unfit: bool,
+    /// The topic that must take what is read. Without one, all that any topic can take is fit.
+    pub copies_to: Option<String>,
 }
 
 /// The batches of one fetch.
@@ -46,11 +49,20 @@ impl<'a> Reader<'a> {
         let route =
             topic.routes.get(partition as usize).cloned().flatten().context("it has no leader at the source")?;
         let bounds = mirror.source.bounds_of(&route).await?;
-        Ok(Reader { mirror, route, bounds, position: bounds.log_start, skips_unfit: false })
+        Ok(Reader { mirror, route, bounds, position: bounds.log_start, skips_unfit: false, copies_to: None })
     }
 
     pub fn is_at_end(&self) -> bool {
         self.position >= self.bounds.last_stable
+    }
+
+    /// Asks anew for each large fetch, since the copy's limit follows the source's.
+    async fn class_for(&self, fetched_bytes: usize) -> anyhow::Result<SizeClass> {
+        let topic = self.copies_to.as_deref().filter(|_| SizeClass::of(fetched_bytes) == SizeClass::Large);
+        let Some(topic) = topic else { return Ok(SizeClass::Large) };
+        let metadata = self.mirror.client.admin().metadata(&[topic], false).await?;
+        let limit = metadata.topics.first().map(|topic| topic.max_batch_bytes).filter(|bytes| *bytes > 0);
+        Ok(SizeClass::of(limit.context("dlog hasn't told the topic's limit")? as usize))
     }
 
     /// Advances the position. At the end it waits for new records.
@@ -65,7 +77,8 @@ impl<'a> Reader<'a> {
                 progress.warn("reading is slow", "the source throttles this login by a quota".to_owned());
             }
             self.bounds.last_stable = self.bounds.last_stable.max(fetched.last_stable.0);
-            let (Converted { batches, next }, skipped) = match convert(&fetched.records, from, fetched.aborts) {
+            let class = self.class_for(fetched.records.len()).await?;
+            let (Converted { batches, next }, skipped) = match convert(&fetched.records, from, fetched.aborts, class) {
                 // The end of a damaged batch may be wrong too.
                 Err(unfit) if self.skips_unfit => unfit.skip(Offset(self.bounds.last_stable)),
                 converted => (converted?, Vec::new()),

@@ -5,7 +5,7 @@ use crate::kafka::{Origin, Setting as SourceSetting};
 use dlog_core::copy;
 use dlog_core::table::PARTITIONER;
 use dlog_replication::TopicSettings;
-use dlog_replication::settings::{CleanupPolicy, DISCARD, REMOTE_STORAGE, Setting};
+use dlog_replication::settings::{COMPRESSION, CleanupPolicy, DISCARD, REMOTE_STORAGE, Setting};
 use std::collections::BTreeSet;
 
 const POLICY: &str = "cleanup.policy";
@@ -15,7 +15,8 @@ pub const RETENTION: [&str; 3] = [POLICY, "retention.ms", "retention.bytes"];
 pub const TIERING: [&str; 3] = [REMOTE_STORAGE, "local.retention.bytes", "local.retention.ms"];
 /// The other settings that decide which records are kept, and which producers may write. A source
 /// reports the last two only if it is dlog 0.5 or later.
-const OTHERS: [&str; 10] = [
+const OTHERS: [&str; 11] = [
+    COMPRESSION,
     "max.message.bytes",
     "message.timestamp.type",
     "delete.retention.ms",
@@ -65,6 +66,7 @@ pub fn of_source(settings: &[SourceSetting]) -> Config {
             name if TIERING.contains(&name) && !is_of_dlog(settings) => return None,
             // dlog has defaults of its own for its files.
             "segment.bytes" | "segment.ms" if *origin != Origin::Topic => String::new(),
+            COMPRESSION if value == "producer" => String::new(),
             POLICY if value.is_empty() => "none".to_owned(),
             // Redpanda's way to say that tombstones stay.
             "delete.retention.ms" if value == "-1" => i64::MAX.to_string(),

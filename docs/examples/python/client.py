@@ -15,8 +15,8 @@ from dlog.v1 import admin_pb2, admin_pb2_grpc, cluster_pb2, cluster_pb2_grpc, co
 from kafka.record.memory_records import MemoryRecords, MemoryRecordsBuilder
 
 TOPIC = "greetings"
-# A batch may have 8 MiB, and an answer carries a megabyte of others beside it: gRPC's own bound of 4 MiB is too tight.
-OPTIONS = [("grpc.max_receive_message_length", 16 << 20), ("grpc.max_send_message_length", 16 << 20)]
+# A batch may have 16 MiB, and an answer carries a megabyte of others beside it: gRPC's own bound of 4 MiB is too tight.
+OPTIONS = [("grpc.max_receive_message_length", 20 << 20), ("grpc.max_send_message_length", 20 << 20)]
 # Every call has a deadline, in seconds.
 TIMEOUT = 30
 # What passes by itself, or is different at another node.

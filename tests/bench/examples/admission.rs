@@ -34,7 +34,8 @@ fn main() {
         let header = validate(&batch, BatchLimits::HARD).expect("a valid batch");
         let mut times = Vec::from_iter((0..ROUNDS).map(|_| {
             let begun = Instant::now();
-            black_box(check_records(&header, black_box(&batch), usize::MAX)).expect("valid records");
+            black_box(check_records(&header, black_box(&batch), dlog_core::SizeClass::Standard, usize::MAX))
+                .expect("valid records");
             begun.elapsed()
         }));
         times.sort();

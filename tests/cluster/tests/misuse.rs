@@ -109,7 +109,7 @@ fn of_lines() {
     // Each: flags, a third line that is wrong, what the error says beside the line's number.
     let good = r#"{"k":"a","t":1357035300000}"#;
     let long = "x".repeat(1_500_000);
-    let very_long = "x".repeat(9_000_000);
+    let very_long = "x".repeat(17_000_000);
     let cases: [(&[&str], &str, &[&str]); 9] = [
         (&["--key-json", "/k"], "{\"k\":", &["json"]),
         (&["--key-separator", ":"], "", &["separator"]),

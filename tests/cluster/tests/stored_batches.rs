@@ -18,11 +18,11 @@ use std::path::Path;
 /// The time of the first record.
 const BEGIN: i64 = 1_700_000_000_000;
 
-fn record(later_ms: i64, value: impl Into<Bytes>) -> Record {
+pub fn record(later_ms: i64, value: impl Into<Bytes>) -> Record {
     Record::new(TimestampMs(BEGIN + later_ms), value)
 }
 
-fn built(codec: Codec, records: &[Record]) -> Bytes {
+pub fn built(codec: Codec, records: &[Record]) -> Bytes {
     let mut builder = BatchBuilder::for_stored(codec);
     records.iter().for_each(|record| builder.push(record).expect("no limits"));
     builder.build().expect("a small batch")
@@ -63,7 +63,7 @@ fn claiming(codec: Codec, later_ms: i64, greatest: i64) -> Bytes {
     batch::stamp_max_timestamp(&built(codec, &records), TimestampMs(greatest))
 }
 
-fn by_kafka(node: &Node, topic: &str, batch: Bytes) -> PartitionProduceResponse {
+pub fn by_kafka(node: &Node, topic: &str, batch: Bytes) -> PartitionProduceResponse {
     let partition = PartitionProduceData::default().with_records(Some(batch));
     let topic = TopicProduceData::default().with_name(text(topic).into()).with_partition_data(vec![partition]);
     let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(60_000).with_topic_data(vec![topic]);

@@ -2,6 +2,7 @@
 //! (`test_batches.py`).
 
 use bytes::Bytes;
+use dlog_core::SizeClass::Standard;
 use dlog_core::batch::{BATCH_HEADER_BYTES, TimestampType, check_compressed, decode_records, stamp, validate_records};
 use dlog_core::{BatchBuilder, BatchError, BatchHeader, Codec, ErrorCode, Offset, Record, Term};
 use dlog_interop::{BatchSet, COMPRESSIONS, STREAMED};
@@ -52,7 +53,7 @@ fn batches_compressed_as_streams_are_admitted_and_read() {
         let batch = set.batch(form);
         let header = validate_records(&batch).unwrap_or_else(|e| panic!("{form}: {e}"));
         assert_eq!((header.codec(), header.check_producible()), (codec, Ok(())), "{form}");
-        assert_eq!(check_compressed(&header, &batch).err(), None, "{form}");
+        assert_eq!(check_compressed(&header, &batch, Standard).err(), None, "{form}");
         assert_eq!(records_of(&batch), set.records, "{form}");
     }
 }
@@ -88,7 +89,12 @@ fn golden_batches_are_admitted() {
         let refused = header.check_producible().err().map(|error| error.code());
         let expected = set.append_time.is_some().then_some(ErrorCode::Unsupported);
         assert_eq!(refused, expected, "{}", set.name);
-        assert_eq!(check_compressed(&header, &set.batch(compression)).err(), None, "{}.{compression}", set.name);
+        assert_eq!(
+            check_compressed(&header, &set.batch(compression), Standard).err(),
+            None,
+            "{}.{compression}",
+            set.name
+        );
     }
 }
 

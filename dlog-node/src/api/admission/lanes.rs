@@ -1,4 +1,4 @@
-//! [`Lanes`]: validates the records of batches on separate threads, with bounded memory.
+//! [`Lanes`]: validates and compresses the records of batches on separate threads, with bounded memory.
 //!
 //! A lane is a limit on the decompressed size, and a number of checks that may run at once. A batch
 //! begins in the lane of its expected size, and moves to the next one if it turns out larger. So a
@@ -7,10 +7,10 @@
 use super::NotAdmitted;
 use crate::base::errors::shutting_down;
 use bytes::Bytes;
-use dlog_core::batch::{BATCH_HEADER_BYTES, BatchError, BatchHeader, check_compressed, check_records};
+use dlog_core::batch::{BATCH_HEADER_BYTES, BatchError, BatchHeader, check_compressed, check_records, compress};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
-use dlog_core::limits::{DECOMPRESSED_BYTES_MAX, DECOMPRESSION_FREE_BYTES, MIB, decompressed_bytes_max};
-use dlog_core::{Codec, CodecError, TimestampMs};
+use dlog_core::limits::{DECOMPRESSED_BYTES_MAX, DECOMPRESSION_FREE_BYTES, MIB};
+use dlog_core::{Codec, CodecError, SizeClass, TimestampMs};
 use std::num::NonZero;
 use std::sync::{Arc, LazyLock};
 use tokio::sync::Semaphore;
@@ -55,9 +55,12 @@ impl Lanes {
         &self,
         header: BatchHeader,
         batch: &Bytes,
+        class: SizeClass,
         deadline: Instant,
     ) -> Result<TimestampMs, NotAdmitted> {
-        self.check_with(check_records, header, batch, deadline).await
+        let check =
+            move |header: &BatchHeader, batch: &[u8], memory_max| check_records(header, batch, class, memory_max);
+        self.check_with(check, header, batch, class, deadline).await
     }
 
     /// The same with another check.
@@ -66,9 +69,10 @@ impl Lanes {
         check: impl Check<T>,
         header: BatchHeader,
         batch: &Bytes,
+        class: SizeClass,
         deadline: Instant,
     ) -> Result<T, NotAdmitted> {
-        let expected = match (header.codec(), check_compressed(&header, batch).map_err(NotAdmitted::Invalid)?) {
+        let expected = match (header.codec(), check_compressed(&header, batch, class).map_err(NotAdmitted::Invalid)?) {
             (Codec::None, bytes) if bytes <= SMALL_BYTES => {
                 return check(&header, batch, bytes).map_err(NotAdmitted::Invalid);
             }
@@ -76,7 +80,7 @@ impl Lanes {
             (_, declared) => declared,
         };
         let [smaller @ .., largest] = &self.0;
-        let allowed = decompressed_bytes_max(batch.len() - BATCH_HEADER_BYTES);
+        let allowed = class.decompressed_bytes_max(batch.len() - BATCH_HEADER_BYTES);
         for lane in smaller.iter().filter(|lane| lane.bytes_max >= expected) {
             match lane.check(check, header, batch.clone(), deadline).await {
                 Err(NotAdmitted::Invalid(BatchError::Codec(CodecError::TooLarge { max, .. }))) if max < allowed => {}
@@ -84,6 +88,20 @@ impl Lanes {
             }
         }
         largest.check(check, header, batch.clone(), deadline).await
+    }
+
+    /// Runs [`compress`] in the lane of the batch's size.
+    pub async fn compress(
+        &self,
+        header: BatchHeader,
+        batch: &Bytes,
+        codec: Codec,
+        deadline: Instant,
+    ) -> Result<Option<Bytes>, NotAdmitted> {
+        let [smaller @ .., largest] = &self.0;
+        let lane = smaller.iter().find(|lane| lane.bytes_max >= batch.len() - BATCH_HEADER_BYTES).unwrap_or(largest);
+        let work = move |header: &BatchHeader, batch: &[u8], _| Ok(compress(header, batch, codec));
+        lane.check(work, header, batch.clone(), deadline).await
     }
 }
 
@@ -128,7 +146,10 @@ mod tests {
 
     async fn check(lanes: &Lanes, batch: &Bytes, wait: Duration) -> Result<TimestampMs, ErrorCode> {
         let header = validate(batch, BatchLimits::HARD).expect("valid");
-        lanes.check(header, batch, Instant::now() + wait).await.map_err(|error| ErrorDetail::from(error).code)
+        lanes
+            .check(header, batch, SizeClass::Standard, Instant::now() + wait)
+            .await
+            .map_err(|error| ErrorDetail::from(error).code)
     }
 
     #[tokio::test]

@@ -31,8 +31,9 @@ pub async fn append_if(
     }
     let mut checked = check(context, caller, &submission).map_err(|refusal| refusal.error)?;
     checked.origin = Origin::Producer;
-    submission.batch = checked.check_records(submission.batch, decide_by).await?;
+    let admitted = checked.admit(context, submission.batch.clone(), decide_by).await?;
     let key = is_on_key.then(|| only_key(&submission.batch)).transpose()?;
+    submission.batch = admitted;
     let mut write = ConditionalWrite::new(condition, key.as_deref(), is_retry);
     let (replica, progress) = context.leading_replica(checked.log)?;
     // The first lookup may use an index that lags: the replica refuses the write if this key has

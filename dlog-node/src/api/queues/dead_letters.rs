@@ -91,6 +91,8 @@ impl QueueApi {
             topic: source.name.as_str(),
             batch: BatchBuilder::new(Codec::None),
             bytes: 0,
+            // A large job keeps its record, whatever the dead-letter topic allows its producers.
+            bytes_max: source.settings.size_class().max(target.settings.size_class()).batch_bytes_max(),
             buried: Buried::default(),
         };
         let read = timeout_at(Instant::now() + READ_WITHIN, self.collect(log, &mut letters)).await;
@@ -171,7 +173,7 @@ impl QueueApi {
         let deadline = Instant::now() + super::CALL_TIMEOUT;
         let submitted =
             append::submit_own(self.context(), topic, PartitionIndex(request.partition), request.batch, deadline);
-        submitted?.acked().await.map(drop)
+        submitted.await?.acked().await.map(drop)
     }
 
     /// The node that leads a partition; `None` if that is this one.
@@ -196,6 +198,7 @@ struct Letters<'a> {
     topic: &'a str,
     batch: BatchBuilder,
     bytes: usize,
+    bytes_max: usize,
     buried: Buried,
 }
 
@@ -204,13 +207,13 @@ impl Letters<'_> {
     /// added headers, or can't be decoded, goes without its key, value and own headers.
     fn add(&mut self, run: &Dying, offset: u64, record: Option<Record>) -> bool {
         let whole = record.map(|record| self.letter(run, offset, record, &run.reason));
-        let fits = |letter: &Record| letter.check().is_ok() && fits_alone(letter);
+        let fits = |letter: &Record| letter.check().is_ok() && bytes_alone(letter) <= self.bytes_max;
         let letter = whole.filter(fits).unwrap_or_else(|| {
             let empty = Record { value: None, ..Record::new(wall_clock(), Bytes::new()) };
             self.letter(run, offset, empty, &format!("{}; its record could not be copied", run.reason))
         });
         let bytes = self.batch.estimated_bytes_with(&letter);
-        if self.bytes >= MIB || self.batch.push(&letter).is_err() {
+        if self.bytes >= MIB || bytes > self.bytes_max || self.batch.push(&letter).is_err() {
             return false;
         }
         self.bytes = bytes;
@@ -236,6 +239,6 @@ impl Letters<'_> {
     }
 }
 
-fn fits_alone(letter: &Record) -> bool {
-    BatchBuilder::new(Codec::None).estimated_bytes_with(letter) <= dlog_core::limits::BATCH_BYTES_MAX
+fn bytes_alone(letter: &Record) -> usize {
+    BatchBuilder::new(Codec::None).estimated_bytes_with(letter)
 }

@@ -85,7 +85,7 @@ pub fn next_command(code: ErrorCode) -> Option<&'static str> {
         }
         ErrorCode::Overloaded => "try again a little later, or send more slowly",
         ErrorCode::BatchTooLarge => {
-            "`dlog topic describe NAME` shows max.batch.bytes; `dlog topic alter NAME --config max.batch.bytes=8MiB` raises it"
+            "`dlog topic describe NAME` shows max.batch.bytes; `dlog topic alter NAME --config max.batch.bytes=8MiB` raises it (at most to 16MiB)"
         }
         ErrorCode::CorruptData => "stop the node that is named and run `dlog verify --data-dir DIR` on its data",
         ErrorCode::WrongCluster => {

@@ -37,7 +37,9 @@ pub fn fill(life: &mut Life) {
 }
 
 fn set_bound(life: &mut Life, name: &str, bytes: u64) {
-    life.step(format!("topic alter {name} --config retention.discard=new --config retention.bytes={bytes}"));
+    // This step counts the bytes that it sends, so they must be stored as they are.
+    let flags = "--config retention.discard=new --config compression.type=producer";
+    life.step(format!("topic alter {name} {flags} --config retention.bytes={bytes}"));
     life.topic(name).discards_new = true;
     life.topic(name).settings.insert("retention.bytes", bytes);
 }

@@ -28,8 +28,10 @@ fn create_named(life: &mut Life, name: &'static str) {
     // With fewer replicas than nodes, a replica has a place to move to.
     let (partitions, replicas) = (life.between(1, 2) as usize, life.pick(&[NODES, NODES, 2, 1]));
     let (setting, value) = life.pick(&SETTINGS);
+    let codec = if name == NAMES[0] { "zstd" } else { "producer" };
     life.step(format!(
-        "topic create {name} --partitions {partitions} --replicas {replicas} --config {setting}={value}"
+        "topic create {name} --partitions {partitions} --replicas {replicas} --config {setting}={value} \
+         --config compression.type={codec}"
     ));
     life.cluster().wait_in_sync(name);
     let id = life.cluster().describe(name)["id"].as_u64().expect("an id");

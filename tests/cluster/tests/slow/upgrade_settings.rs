@@ -85,8 +85,7 @@ fn new_settings_wait_for_the_upgrade_and_then_survive_either_backup() {
         assert_eq!(config(&cluster, 0, &old)[key], value);
     }
     let described = at(&cluster, 0, &new, "topic describe t").ok();
-    assert!(described.text().contains("lz4  (no effect: "), "{described}");
-    assert!(described.text().contains("10485760  (acts as 8388608)"), "{described}");
+    assert!(described.text().contains("0  (acts as 1024)"), "{described}");
     restore_with(&cluster, &new, &dir.join("new"));
     at(&cluster, 0, &new, "cluster backup").args([dir.join("again")]).ok();
     let defaults = defaults_in(&dir.join("again"));

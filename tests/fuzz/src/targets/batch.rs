@@ -2,6 +2,7 @@
 
 use crate::target::{Fix, Target};
 use bytes::Bytes;
+use dlog_core::SizeClass::Large;
 use dlog_core::batch::{
     BATCH_CRC_START, BATCH_HEADER_BYTES, BATCH_LENGTH_END, BATCH_MAGIC, BatchError, OffsetRecord, check_compressed,
     check_records, decode_records, greatest_timestamp, stamp, stamp_max_timestamp, timestamps, validate,
@@ -60,7 +61,7 @@ fn check(input: &[u8]) -> bool {
         assert!(validate_records(input).is_err());
         return false;
     };
-    let admitted = check_records(&sent, input, usize::MAX);
+    let admitted = check_records(&sent, input, Large, usize::MAX);
     // Readers go on beyond the limit of admission, with more memory than a run may take.
     if matches!(admitted, Err(BatchError::Codec(CodecError::TooLarge { .. }))) {
         return false;
@@ -68,7 +69,7 @@ fn check(input: &[u8]) -> bool {
     let stored = decode_records(&bytes).and_then(|records| records.collect::<Result<Vec<OffsetRecord>, _>>());
     check_times(&sent, input, stored.as_deref().unwrap_or_default());
     let Ok(greatest) = admitted else { return false };
-    check_compressed(&sent, input).expect("what decompresses has a valid framing");
+    check_compressed(&sent, input, Large).expect("what decompresses has a valid framing");
     let bytes = stamp_max_timestamp(input, greatest);
     let header = validate_records(&bytes).expect("a repaired batch is valid");
     assert_eq!(greatest_timestamp(&header, &bytes), greatest);
@@ -89,13 +90,13 @@ fn check(input: &[u8]) -> bool {
 fn check_copy(input: &[u8]) {
     let header = BatchHeader::decode(input);
     let is_huge = |header: &BatchHeader| {
-        matches!(check_records(header, input, usize::MAX), Err(BatchError::Codec(CodecError::TooLarge { .. })))
+        matches!(check_records(header, input, Large, usize::MAX), Err(BatchError::Codec(CodecError::TooLarge { .. })))
     };
     if header.as_ref().is_ok_and(is_huge) {
         return;
     }
     let mut end = Offset(header.map_or(0, |header| header.base_offset.0 | 1));
-    for (header, batch) in copy::convert(input, end, Vec::new()).map_or(Vec::new(), |copy| copy.batches) {
+    for (header, batch) in copy::convert(input, end, Vec::new(), Large).map_or(Vec::new(), |copy| copy.batches) {
         assert_eq!(validate(&batch, BatchLimits::HARD), Ok(header));
         end = copy::end_after(end, &header).expect("offsets rise");
     }

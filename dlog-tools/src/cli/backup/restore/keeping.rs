@@ -72,7 +72,7 @@ fn read_step(saved: &mut BatchReader, backlog: &mut Backlog) -> anyhow::Result<u
         && backlog.batches.len() < BATCHES_MAX
         && let Some((header, batch)) = saved.next()?
     {
-        backlog.batches.extend(convert_batch(header, &batch, backlog.end)?);
+        backlog.batches.extend(convert_batch(header, &batch, backlog.end, dlog_core::SizeClass::Large)?);
         bytes += batch.len();
     }
     Ok(bytes)

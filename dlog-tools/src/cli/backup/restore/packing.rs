@@ -7,7 +7,7 @@ use crate::cli::backup::archive::batches::{BatchReader, Extent};
 use anyhow::Context;
 use bytes::Bytes;
 use dlog_core::batch::{self, BATCH_HEADER_BYTES, BatchHeader, TimestampType, check_records, decode_records};
-use dlog_core::limits::BATCH_BYTES_MAX;
+use dlog_core::limits::STANDARD_BATCH_BYTES_MAX;
 use dlog_core::{BatchBuilder, Codec, Record};
 use std::collections::VecDeque;
 use std::path::Path;
@@ -73,7 +73,14 @@ impl Repacker {
         let first = self.batches.passed().records - u64::from(header.record_count);
         let is_large = bytes.len() >= LARGE_BYTES && header.timestamp_type() == TimestampType::Create;
         if first >= self.from
-            && (is_large || check_records(header, &bytes, BATCH_BYTES_MAX - BATCH_HEADER_BYTES).is_err())
+            && (is_large
+                || check_records(
+                    header,
+                    &bytes,
+                    dlog_core::SizeClass::Standard,
+                    STANDARD_BATCH_BYTES_MAX - BATCH_HEADER_BYTES,
+                )
+                .is_err())
         {
             self.close()?;
             self.ready.push_back(Packed { bytes: without_transaction(*header, bytes), records: header.record_count });

@@ -9,9 +9,9 @@ use crate::format::out;
 use anyhow::{Context, ensure};
 use dlog_client::v1::PartitionOffsets;
 use dlog_client::{Client, ErrorCode, NewTopic, OffsetsQuery, Stage};
+use dlog_core::SizeClass;
 use dlog_core::TopicId;
 use dlog_core::copy::{SOURCE, active_source};
-use dlog_core::limits::BATCH_BYTES_MAX;
 use dlog_core::table::PARTITIONER;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -282,7 +282,9 @@ impl TopicPlan {
     /// The topic's settings during the restore: no retention, no bound, no compaction, no table, original
     /// timestamps, and the largest batch size.
     pub fn restore_settings(&self) -> BTreeMap<String, String> {
-        let max_batch_bytes = BATCH_BYTES_MAX.to_string();
+        // The topic may have taken large batches before its limit was lowered.
+        let largest = self.topic.partitions.iter().map(|partition| partition.bytes).max().unwrap_or(0);
+        let max_batch_bytes = SizeClass::of(largest as usize).batch_bytes_max().to_string();
         let mut config = self.own_settings();
         // These are named only if needed, because nodes of earlier versions don't know them.
         for (key, value) in [(DISCARD, "old"), (PARTITIONER, "none")] {

@@ -1,0 +1,71 @@
+//! Large records beside the last release, and under load.
+
+use super::{BYTES, LARGE, assert_reads, dlog, text};
+use dlog_cluster_tests::usage::Memory;
+use dlog_cluster_tests::{Cluster, NodeOptions, Turn, Verb, binary, skip, wait};
+
+#[test]
+fn settings_of_the_last_release_wait_until_they_are_set_again() {
+    let old = match binary::released() {
+        Ok(old) => old,
+        Err(why) => return skip("large records in an upgrade", &why),
+    };
+    let turn = Turn::take("large-upgrade");
+    let mut cluster = Cluster::form(vec![NodeOptions { binary: old.clone(), ..NodeOptions::new(turn.dir(), "n1") }]);
+    let (large, settings) = (text(3), format!("{LARGE} --config compression.type=lz4"));
+    dlog(&cluster, &format!("topic create t {settings}")).ok();
+    dlog(&cluster, "produce t").stdin("first\n").ok();
+    assert_eq!(cluster.nodes[0].terminate(), 0);
+    cluster.nodes[0].set_binary(&binary::dlog());
+    cluster.restart(0);
+    for step in [&format!("topic alter t {settings}"), "cluster finish-upgrade", "topic alter t --config segment.ms=1d"]
+    {
+        dlog(&cluster, step).ok();
+        dlog(&cluster, "produce t").stdin(large.clone()).run().expect_code(1).expect_says(&["max.batch.bytes"]);
+        let health = dlog(&cluster, "cluster health -o json").run().json()["reasons"].to_string();
+        assert_eq!(health.matches("topic_setting_inactive").count(), 2, "{step}: {health}");
+    }
+    dlog(&cluster, &format!("topic alter t {settings}")).ok();
+    dlog(&cluster, "produce t").stdin(format!("{large}\nlast\n")).ok();
+    // The start reads the journal that the old version has made.
+    cluster.nodes[0].kill();
+    cluster.restart(0);
+    assert_reads(&cluster, "t", &["first", &large, "last"]);
+
+    for line in ["consume t", "consume t --group g", "consume t --group g"] {
+        let ran = Verb::of(&old, &cluster.servers(), line.split(' ')).args(["--timeout", "3s"]).run();
+        assert!(ran.code != Some(0) && !ran.text().contains("last"), "{line}: {:?} {}", ran.code, ran.stderr);
+    }
+    let backup = Verb::of(&old, &cluster.servers(), ["cluster", "backup", "--timeout", "3s"]);
+    assert_ne!(backup.args([turn.dir().join("backup")]).run().code, Some(0));
+    cluster.finish();
+}
+
+#[test]
+fn eight_producers_and_consumers_lose_none_when_a_leader_dies() {
+    const EACH: usize = 4;
+    let turn = Turn::alone("large-load");
+    let mut cluster = Cluster::start(&turn, 3);
+    dlog(&cluster, &format!("topic create t --partitions 8 {LARGE}")).ok();
+    cluster.wait_in_sync("t");
+    let (leader, large) = (cluster.index_of(&cluster.leader_of("t", 0)), text(4));
+    let input = String::from_iter((0..EACH).map(|number| format!("{number}{}\n", &large[..BYTES - 1])));
+    let mut peaks = Vec::new();
+    std::thread::scope(|scope| {
+        for partition in 0..8 {
+            let producer = dlog(&cluster, &format!("produce t --partition {partition}")).stdin(input.clone());
+            let consumer = dlog(&cluster, &format!("consume t --partition {partition} --follow -n {EACH}"));
+            scope.spawn(|| producer.bound(3 * wait::LONG).ok());
+            scope.spawn(|| assert!(consumer.bound(3 * wait::LONG).ok().text() == input));
+        }
+        dlog(&cluster, "consume t --follow -n 4 -f %o").ok();
+        peaks.push(Memory::of(cluster.nodes[leader].process().pid()).peak >> 20);
+        cluster.nodes[leader].kill();
+    });
+    cluster.restart(leader);
+    cluster.wait_in_sync("t");
+    peaks.extend(cluster.nodes.iter_mut().map(|node| Memory::of(node.process().pid()).peak >> 20));
+    eprintln!("the most memory of each process: {peaks:?} MiB");
+    assert!(peaks.iter().all(|peak| *peak < 512), "{peaks:?} MiB exceed sizing.md");
+    cluster.finish();
+}
