@@ -3,7 +3,7 @@
 use prost::Message;
 use std::path::PathBuf;
 
-const FILES: [&str; 13] = [
+const FILES: [&str; 14] = [
     "dlog/v1/common.proto",
     "dlog/v1/log.proto",
     "dlog/v1/admin.proto",
@@ -14,6 +14,7 @@ const FILES: [&str; 13] = [
     "dlog/v1/kv.proto",
     "dlog/v1/copies.proto",
     "dlog/v1/defaults.proto",
+    "dlog/v1/replicas.proto",
     "dlog/v1/queues.proto",
     "dlog/v1/security.proto",
     "dlog/v1/peer.proto",

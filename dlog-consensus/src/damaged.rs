@@ -1,12 +1,13 @@
 //! `DamagedReplica`: a replica that can't start, because its disk has lost frames that the start
 //! needs.
 //!
-//! It asks the log's other members for these frames. It doesn't vote, ack or answer anything else.
+//! It asks the log's other members for these frames, and gives them its own. It doesn't vote or ack.
 //! When all frames are repaired, the shell loads the replica again. If frames can't repair the
 //! damage, the replica stays like this until it is deleted, and the node's other replicas aren't
 //! affected.
 
 use crate::error::{LoadError, Refusal};
+use crate::giving::Giving;
 use crate::input::Input;
 use crate::log_view::term_at;
 use crate::membership::Membership;
@@ -26,6 +27,7 @@ pub struct DamagedReplica {
     restored: RestoredReplica,
     membership: Membership,
     repair: Repair,
+    giving: Giving,
     /// Why frames from other replicas can't repair it.
     stuck: Option<String>,
     /// The newest intent that arrived since the damage was found.
@@ -49,7 +51,14 @@ impl DamagedReplica {
     pub fn new(restored: RestoredReplica, faults: &[Fault]) -> Result<DamagedReplica, LoadError> {
         let mut repair = Repair::default();
         repair.add(faults);
-        Ok(DamagedReplica { membership: membership_of(&restored)?, restored, repair, stuck: None, intent: None })
+        Ok(DamagedReplica {
+            membership: membership_of(&restored)?,
+            restored,
+            repair,
+            giving: Giving::default(),
+            stuck: None,
+            intent: None,
+        })
     }
 
     /// Creates a replica that frames can't repair, for the given reason.
@@ -57,8 +66,7 @@ impl DamagedReplica {
     /// # Errors
     /// [`LoadError::Membership`] if its members aren't known.
     pub fn stuck(restored: RestoredReplica, reason: String) -> Result<DamagedReplica, LoadError> {
-        let membership = membership_of(&restored)?;
-        Ok(DamagedReplica { membership, restored, repair: Repair::default(), stuck: Some(reason), intent: None })
+        Ok(DamagedReplica { stuck: Some(reason), ..DamagedReplica::new(restored, &[])? })
     }
 
     /// The replica's id.
@@ -99,6 +107,7 @@ impl DamagedReplica {
             Input::Peer(message) => self.on_peer(message, out),
             Input::Faulty { faults } => self.repair.add(&faults),
             Input::Repaired { fault, result } => self.repair.wrote(&fault, result),
+            Input::EntriesRead { fetch, result } => out.extend(self.giving.finish(fetch, result)),
             Input::Intend(intent) => self.intent = Some(intent),
             Input::LocalStart { start } => self.clip(start),
             other => {
@@ -144,10 +153,10 @@ impl DamagedReplica {
             return;
         }
         match message.kind {
-            // Its own frames may be damaged as well, so the peer should ask another replica.
             MessageKind::RepairRequest => {
                 let answer = self.blank(MessageKind::RepairResponse, from, message.index);
-                out.push(Output::Send { message: PeerMessage { reject: true, ..answer } });
+                let has = self.restored.local_start.index..=self.restored.last.index;
+                out.push(self.giving.begin(answer, message.commit, has, dlog_core::limits::APPEND_BYTES_MAX));
             }
             MessageKind::RepairResponse => {
                 let RestoredReplica { term_starts, local_start, last, .. } = &self.restored;
@@ -182,7 +191,10 @@ impl DamagedReplica {
             replica: restored.state.replica,
             term: restored.state.term,
             progress: ReplicaProgress {
+                is_stopped: true,
+                commit: restored.state.commit,
                 log_start: restored.log_start,
+                log_end: restored.last.next_offset,
                 term: restored.state.term,
                 ..ReplicaProgress::default()
             },

@@ -13,7 +13,7 @@ pub enum LoadError {
         reason: String,
     },
     /// The stored membership can't be read.
-    #[error("the membership of replica {replica} can't be read: {reason}; retire this replica and add another")]
+    #[error("the membership of replica {replica} can't be read: {reason}")]
     Membership {
         replica: ReplicaId,
         /// What is wrong.
@@ -22,7 +22,7 @@ pub enum LoadError {
     /// The indexes that storage gave contradict each other.
     #[error(
         "replica {replica} has first {first}, last {last}, commit {commit}, applied {applied}: these are \
-         inconsistent; retire this replica and add another"
+         inconsistent"
     )]
     Indexes {
         replica: ReplicaId,
@@ -57,7 +57,7 @@ pub enum LoadError {
         missing: LogIndex,
     },
     /// The origin that is stored with a state doesn't belong to this log.
-    #[error("the origin of replica {replica}'s state can't be used: {reason}; retire this replica and add another")]
+    #[error("the origin of replica {replica}'s state can't be used: {reason}")]
     Origin {
         replica: ReplicaId,
         /// What is wrong.

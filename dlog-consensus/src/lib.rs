@@ -90,6 +90,8 @@ pub mod damaged;
 pub mod decoders;
 mod election;
 pub mod error;
+pub mod forced;
+mod giving;
 pub mod host;
 pub mod input;
 pub mod log_view;

@@ -141,6 +141,8 @@ pub enum Output {
 /// A replica's progress, role and known leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct ReplicaProgress {
+    /// Whether damage keeps the replica from starting. Its high watermark and bounds are unknown then.
+    pub is_stopped: bool,
     /// The offset after the last committed entry known here.
     pub high_watermark: Offset,
     /// Raft's commit index. It may be beyond what is durable here.

@@ -60,6 +60,13 @@ pub(crate) fn encode_log_start(LogStart { offset, hidden }: LogStart) -> Bytes {
     Bytes::from(LogStartProto { offset: offset.0, hidden }.encode_to_vec())
 }
 
+impl LogStart {
+    /// Reads the payload of a frame of that kind.
+    pub fn decode(payload: &[u8]) -> Option<LogStart> {
+        decode_log_start(payload).ok()
+    }
+}
+
 /// Decodes a log start entry.
 pub(crate) fn decode_log_start(bytes: &[u8]) -> Result<LogStart, EntryError> {
     let proto = LogStartProto::decode(bytes).map_err(|error| EntryError::Encoding(error.to_string()))?;

@@ -78,6 +78,8 @@ pub struct FaultStatus {
     pub first: LogIndex,
     /// The last one.
     pub last: LogIndex,
+    /// The offset of their first record, and the one after their last.
+    pub offsets: (Offset, Offset),
     /// The CRC of the last frame. It tells whether another replica has the same entry at that
     /// index, or a different one because this one was never committed.
     pub crc: u32,
@@ -137,6 +139,7 @@ impl Repair {
         let status = |one: &UnderWay| FaultStatus {
             first: one.place.point.index.next(),
             last: one.fault.last,
+            offsets: (one.place.point.next_offset, one.fault.next_offset),
             crc: one.fault.crc,
             lost: one.lost,
         };

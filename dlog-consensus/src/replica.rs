@@ -34,6 +34,7 @@ mod tiering;
 mod transacting;
 
 use crate::error::LoadError;
+use crate::giving::Giving;
 use crate::input::Input;
 use crate::log_view::LogView;
 use crate::membership::Membership;
@@ -60,7 +61,6 @@ use log_start::LogStartMove;
 use peers::Peers;
 use raft::StateRole;
 use reads::Reads;
-use repairing::Giving;
 use reporting::refuse_halted;
 use snapshots::Sending;
 use stall::Stall;

@@ -25,12 +25,16 @@ use crate::payload;
 use crate::producers::ProducerTable;
 use crate::replica::{Parts, Replica};
 use crate::snapshot::Snapshot;
+use crate::transactions::OpenTransaction;
 use bytes::Bytes;
 use dlog_core::batch::BatchHeader;
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::write::{LogPoint, RestoredReplica};
-use dlog_core::{Frame, FrameKind, LogId, LogIndex};
+use dlog_core::{Fault, Frame, FrameKind, LogId, LogIndex};
 use std::ops::Range;
+
+/// More than the frame of a transaction's marker, even with a segment's header before it.
+const MARKER_BYTES_MAX: u64 = 256;
 
 /// A replica that is being loaded.
 #[derive(Debug)]
@@ -119,7 +123,7 @@ impl ReplicaLoader {
         check_term_starts(&restored)?;
         let membership_index = restored.state.membership_index;
         // The state store is never ahead of a membership change that isn't durable
-        // (`Replica::apply_commands`). The loader doesn't rely on that.
+        // (`Replica::apply_commands`). The loader relies on that only to pass damage.
         let replayed = match restored.state.log.has_state() {
             true => state_applied.min(membership_index.max(start)),
             false => table_index,
@@ -212,6 +216,48 @@ impl ReplicaLoader {
         self.before = Some(point);
         self.next = found.next();
         Ok(())
+    }
+
+    /// Goes past damage at the next frame, if the start can do without it. Returns the frame to go on with.
+    ///
+    /// A state store is never ahead of the durable membership, so it needs no entry that it has applied.
+    /// And the only replica of a log would wait for a damaged batch for ever. Without it, the table only
+    /// lacks that batch's sequence numbers, which is true: its records are lost.
+    pub fn pass(&mut self, fault: &Fault) -> Option<LogIndex> {
+        let is_one_batch = fault.first() == fault.last
+            && fault.next_offset > fault.before.next_offset
+            && fault.end - fault.position > MARKER_BYTES_MAX;
+        let is_alone = self.membership.members() == [self.replica()].into();
+        self.next = if self.next <= self.state_applied {
+            self.state_applied.next()
+        } else if is_one_batch && is_alone && fault.last <= self.commit {
+            fault.last.next()
+        } else {
+            return None;
+        };
+        self.before = None;
+        Some(self.next)
+    }
+
+    /// What storage has restored, after a reset to the origin of its state.
+    pub fn restored(&self) -> &RestoredReplica {
+        &self.restored
+    }
+
+    /// The membership as of the committed frames that were replayed so far.
+    pub fn membership(&self) -> &Membership {
+        &self.membership
+    }
+
+    /// The transactions that are open as of those frames; `None` if the log has never had one.
+    pub fn open_transactions(&self) -> Option<Vec<OpenTransaction>> {
+        let transactions = &self.table.transactions;
+        transactions.had_any().then(|| transactions.open().values().copied().collect())
+    }
+
+    /// Whether the log still lacks entries that its snapshot covers.
+    pub fn is_behind_snapshot(&self) -> bool {
+        self.as_of > LogIndex::ZERO
     }
 
     /// The membership includes all changes up to this index.

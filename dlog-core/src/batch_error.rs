@@ -25,7 +25,7 @@ pub enum BatchError {
     #[error("the batch has magic {0}, but only 2 is supported (Kafka 0.11 and later write it)")]
     Magic(i8),
     /// The bytes don't match their checksum.
-    #[error("batch checksum is {found:#010x}, the header says {stored:#010x}; it was damaged in transit")]
+    #[error("batch checksum is {found:#010x}, the header says {stored:#010x}; the batch is damaged")]
     Checksum {
         /// Computed from the bytes.
         found: u32,

@@ -78,6 +78,13 @@ mutants! {
     StepBeforeApplied "step-before-applied" "A coordinator reads its state before the committed entries are applied to it."
     ReadUnconfirmed "read-unconfirmed" "A coordinator answers reads without asking a majority whether it still leads."
 
+    // Forced recovery.
+    RecoveryWithoutGap "recovery-without-gap" "A forced log goes on at its end, where lost records had offsets."
+    RecoveryWithoutJump "recovery-without-jump" "Group 0 restarts right behind the last index that a survivor knows."
+    RecoveryDropsTail "recovery-drops-tail" "A log is forced from the replica with the least after its commit index."
+    RecoveryKeepsRival "recovery-keeps-rival" "The other replicas of a forced log stay."
+    RecoveryWithoutMarkers "recovery-without-markers" "Transactions that their coordinator has forgotten stay open."
+
     // Shared groups.
     CopyAtAnyEnd "copy-at-any-end" "A copied batch is appended although the log ends before the expected offset."
     GapUnflagged "gap-unflagged" "A replica forgets that a copy has left a gap in its log."

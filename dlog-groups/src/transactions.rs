@@ -7,6 +7,7 @@
 
 mod active;
 mod id;
+pub mod recovery;
 mod request;
 mod stored;
 

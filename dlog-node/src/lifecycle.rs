@@ -1,6 +1,7 @@
 //! Starts and stops a node. A start sets up the lock, identity, cluster, shards, peers and tasks in
 //! that order, and a stop reverses it. The caller runs the listeners.
 
+pub mod damage;
 mod engine;
 mod exposure;
 mod formation;
@@ -35,7 +36,7 @@ use crate::state::ids::Ids;
 use anyhow::Context;
 use dlog_core::NodeId;
 use dlog_memory::Memory;
-use dlog_replication::PeerTable;
+use dlog_replication::{Catalogue, PeerTable};
 use dlog_storage::{DirectoryLock, Identity, OsDisk, boots};
 use engine::{Engine, EngineThreads};
 use formation::Formation;
@@ -121,16 +122,18 @@ impl Starting {
         let (formation, formed) = (Formation::begin(&config, &disk)?, Arc::new(OnceLock::new()));
         serve_peers(PeerApi::new(formation.bootstrap(), Arc::clone(&formed), Arc::clone(&auth)));
         let identity = formation.finish(&config, &disk, &readiness).await?;
-        let book = Arc::new(address_book(&config, &identity));
+        let seen = PeerTable::new(boots::load(&disk, "")?);
         readiness.waits("the node is recovering its data directory".to_string());
         let engine = {
             let (config, identity, disk) = (config.clone(), identity.clone(), disk.clone());
             let metrics = Arc::clone(&metrics);
-            tokio::task::spawn_blocking(move || engine::start(&config, &identity, &disk, clock, &metrics)).await??
+            tokio::task::spawn_blocking(move || engine::start(&config, &identity, &disk, clock, &metrics)).await?
         };
+        let engine = engine.map_err(|error| damage::explain(error, &config))?;
         tracing::info!(replicas = engine.replicas.all().len(), "the data directory is recovered");
         let Engine { clock_agreement, replicas, outboxes, catalogue, applied, coordinators, confirmed, local, threads } =
             engine;
+        let book = Arc::new(address_book(&config, &identity, &catalogue.borrow()));
         let peers = Arc::new(PeerPool::new(identity.cluster, identity.node, Arc::clone(&book), Arc::clone(&auth)));
         exposure::begin(&config, &auth, &catalogue.borrow(), &identity);
         let (known, (registered_sender, registered)) = (catalogue.clone(), watch::channel(false));
@@ -163,8 +166,8 @@ impl Starting {
             listener: 0,
             has_declared_topics: Arc::default(),
         });
-        let (peers, own) = (PeerTable::new(boots::load(&disk, "")?), context.config.peer_advertise.clone());
-        let hello = Arc::new(HelloCheck::new(identity, own, peers, disk.clone(), threads.handles(), threads.synced()));
+        let own = context.config.peer_advertise.clone();
+        let hello = Arc::new(HelloCheck::new(identity, own, seen, disk.clone(), threads.handles(), threads.synced()));
         let meet = Arc::new(meet_peers(&context, &book, &hello, &outboxes));
         let _ = formed.set(Formed::new(Arc::clone(&context), Arc::clone(&hello), greeter(&book, &meet)));
         book.nodes().into_iter().for_each(|node| meet(node));
@@ -201,10 +204,10 @@ impl Node {
             return false;
         }
         let (config, mut catalogue) = (&self.context.config, self.context.catalogue.clone());
-        if let Err(error) = config.single_node_rule(self.context.catalogue().nodes().len()) {
+        if let Err(error) = config.single_node_rule(self.context.catalogue().nodes_ever()) {
             tracing::warn!("the node is not ready, and refuses all records: {}", error.message);
         }
-        if catalogue.wait_for(|catalogue| config.single_node_rule(catalogue.nodes().len()).is_ok()).await.is_err() {
+        if catalogue.wait_for(|catalogue| config.single_node_rule(catalogue.nodes_ever()).is_ok()).await.is_err() {
             return false;
         }
         crate::api::admin::create::create_declared(&self.context).await;
@@ -364,11 +367,14 @@ fn meet_peers(
     }
 }
 
-/// The peers' addresses that are known before the catalogue is read.
-fn address_book(config: &NodeConfig, identity: &Identity) -> AddressBook {
+/// The peers' addresses in the settings. A removed node is never dialed: after a recovery it doesn't
+/// know of its removal, and its refusal would end this process.
+fn address_book(config: &NodeConfig, identity: &Identity, catalogue: &Catalogue) -> AddressBook {
     let book = AddressBook::new(identity.node, identity.boot, &config.peer_advertise);
     for (node, address) in formation::known_addresses(config, identity) {
-        book.hint(node, &address);
+        if !catalogue.was_removed(node) {
+            book.hint(node, &address);
+        }
     }
     book
 }
@@ -382,7 +388,14 @@ fn introduce(
 ) -> JoinHandle<()> {
     let introduction =
         Introduction { auth: Arc::clone(&context.auth), hello: Arc::clone(hello), book: Arc::clone(book) };
-    tokio::spawn(introduction.run(joining::listed_addresses(&context.config), registered.clone()))
+    let (catalogue, mut addresses) = (context.catalogue(), joining::listed_addresses(&context.config));
+    let is_removed =
+        |name: &str| catalogue.removed_nodes().any(|it| it.name == name) && catalogue.nodes().all(|it| it.name != name);
+    addresses.retain(|address| match context.config.initial_cluster.iter().find(|(_, listed)| *listed == address) {
+        Some((name, _)) => !is_removed(name),
+        None => !catalogue.removed_nodes().any(|it| it.peer_address == *address && is_removed(&it.name)),
+    });
+    tokio::spawn(introduction.run(addresses, registered.clone()))
 }
 
 /// Notes the address that a peer advertises, and connects to the peer. A joining node needs this

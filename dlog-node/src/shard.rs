@@ -70,7 +70,4 @@ impl ShardHandle {
     }
 }
 
-/// The shard that owns a replica: fixed for life by its number.
-pub fn shard_of(replica: ReplicaId, shards: usize) -> usize {
-    replica.number() as usize % shards
-}
+pub use dlog_shard::shard_of;

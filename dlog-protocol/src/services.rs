@@ -39,6 +39,7 @@ bounded! {
     kv_client, kv_server: kv_client::KvClient, kv_server::KvServer, Kv;
     copies_client, copies_server: copies_client::CopiesClient, copies_server::CopiesServer, Copies;
     defaults_client, defaults_server: defaults_client::DefaultsClient, defaults_server::DefaultsServer, Defaults;
+    replicas_client, replicas_server: replicas_client::ReplicasClient, replicas_server::ReplicasServer, Replicas;
     queues_client, queues_server: queues_client::QueuesClient, queues_server::QueuesServer, Queues;
     queue_peer_client, queue_peer_server: queue_peer_client::QueuePeerClient, queue_peer_server::QueuePeerServer, QueuePeer;
     security_client, security_server: security_client::SecurityClient, security_server::SecurityServer, Security;

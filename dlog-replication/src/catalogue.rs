@@ -19,6 +19,8 @@ pub mod load;
 mod node_states;
 mod nodes;
 pub mod placement;
+mod protection;
+pub mod recovery;
 mod replicas;
 mod requests;
 mod sessions;
@@ -235,6 +237,7 @@ impl Catalogue {
     ) -> Result<CommandOutcome, Rejection> {
         let topic = self.topics.check_delete(delete)?;
         let info = self.topic(topic).cloned();
+        info.iter().try_for_each(|info| info.check_unprotected("it can't be deleted"))?;
         let logs = self.topics.delete(topic, changes);
         if let Some(info) = info {
             self.note_deletion(&info, changes);
@@ -249,6 +252,7 @@ impl Catalogue {
 
     fn alter_topic(&mut self, alter: &AlterTopic, changes: &mut Changes) -> Result<CommandOutcome, Rejection> {
         let (info, settings) = self.topics.check_alter(alter, self.level)?;
+        info.check_keeps_records(&settings)?;
         let mut altered = info.with_settings(settings, self.level)?;
         if alter.replicas != 0 {
             self.check_replicas(info, alter.replicas)?;

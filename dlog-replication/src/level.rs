@@ -53,6 +53,8 @@
 //! Level 7 allows:
 //! - defaults of new topics: [`SetTopicDefaults`](crate::command::SetTopicDefaults)
 //! - batches above 8 MiB, and the list of a topic's settings that took effect at this level
+//! - the setting `protected`
+//! - five replicas for coordinators
 
 use crate::command::CommandBody;
 use crate::settings::level_of;
@@ -111,6 +113,10 @@ pub const LEVEL_OF_TOPIC_DEFAULTS: u32 = 7;
 /// The level from which `compression.type`, and `max.batch.bytes` above 8 MiB, take effect when they
 /// are set.
 pub const LEVEL_OF_BATCH_SETTINGS: u32 = 7;
+/// The level from which topics can be protected.
+pub const LEVEL_OF_PROTECTION: u32 = 7;
+/// The level from which coordinators have five replicas. An older planner would remove two of them.
+pub const LEVEL_OF_FIVE_COORDINATORS: u32 = 7;
 
 impl CommandBody {
     /// The level that the catalogue must have before such a command may be proposed.

@@ -227,6 +227,11 @@ impl PeerTable {
         Ok(verdict.map(drop))
     }
 
+    /// The journal groups that a node has reported as synced.
+    pub fn reported(&self, node: NodeId) -> BTreeMap<ShardId, GroupNumber> {
+        self.peers.get(&node).map(|known| known.synced.clone()).unwrap_or_default()
+    }
+
     /// Notes that `node` reported this journal group of a shard as synced. Returns whether the
     /// table changed. Reports from any boot but the known one are ignored, and so are lower numbers
     /// than the known one.

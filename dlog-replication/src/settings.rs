@@ -29,6 +29,9 @@ pub const DISCARD: &str = "retention.discard";
 /// The setting that turns tiering on.
 pub const REMOTE_STORAGE: &str = "remote.storage.enable";
 
+/// The setting that keeps a topic and its records from being deleted by mistake.
+pub const PROTECTED: &str = "protected";
+
 /// A change of settings: some get values, others get their defaults again. All others stay as they
 /// are.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -167,8 +170,9 @@ impl TopicSettings {
     /// of this level doesn't know.
     pub fn listed(&self, level: u32) -> BTreeMap<String, String> {
         let is_listed = |setting: &&Setting| {
-            // Version 0.5 lists `compression.type` only if it is set, and all nodes must answer alike.
-            let has_default = setting.ignored.is_none() && !setting.marks_kind() && setting.name != COMPRESSION;
+            // Version 0.5 lists no default of these two, and all nodes must answer alike.
+            let has_default =
+                setting.ignored.is_none() && !setting.marks_kind() && ![COMPRESSION, PROTECTED].contains(&setting.name);
             self.own(setting).is_some() || (has_default && setting.level() <= level.max(3))
         };
         SETTINGS.iter().filter(is_listed).map(|setting| (setting.name.to_owned(), self.value(setting))).collect()
@@ -268,6 +272,29 @@ impl TopicSettings {
     /// Compaction is due when this share of a log's bytes is uncompacted, from 0 to 1.
     pub fn min_cleanable_dirty_ratio(&self) -> f64 {
         self.value_of("min.cleanable.dirty.ratio").parse().expect("settings are validated")
+    }
+
+    pub fn is_protected(&self) -> bool {
+        self.text(PROTECTED) == Some("true")
+    }
+
+    /// Whether retention may delete records that it kept with the settings `before`. A promotion alone
+    /// doesn't count, since the copy has followed its source's retention.
+    pub fn expires_more_than(&self, before: &TopicSettings) -> bool {
+        let is_lower = |now: Option<u64>, then: Option<u64>| now.is_some_and(|now| then.is_none_or(|then| now < then));
+        let (ms, bytes) = if self.mirrors().is_some() {
+            (before.retention_ms(), before.retention_bytes())
+        } else {
+            (before.age_limit(), before.size_limit().filter(|_| !before.discards_new()))
+        };
+        is_lower(self.retention_ms(), ms) || is_lower(self.retention_bytes(), bytes)
+    }
+
+    /// The same for compaction.
+    pub fn compacts_more_than(&self, before: &TopicSettings) -> bool {
+        let is_sooner = self.min_compaction_lag_ms() < before.min_compaction_lag_ms()
+            || self.delete_retention_ms() < before.delete_retention_ms();
+        self.cleanup_policy().compacts() && (is_sooner || !before.cleanup_policy().compacts())
     }
 
     /// Whether ended segments are uploaded to the object store.

@@ -6,7 +6,10 @@ mod dev;
 mod hints;
 mod inspect;
 mod leading_flags;
+mod recover;
+mod salvage;
 mod serve;
+mod stopped_node;
 mod tier;
 mod variables;
 mod verify;
@@ -115,6 +118,8 @@ enum Command {
     Inspect(inspect::InspectCommand),
     /// Verify all checksums in the data directory of a stopped node (read-only)
     Verify(verify::VerifyArgs),
+    /// Make the stopped survivors of a lost majority a working cluster again, in place
+    Recover(recover::RecoverArgs),
     /// Print a shell completion script
     Completions(completions::CompletionsArgs),
     /// Print the version
@@ -166,6 +171,7 @@ pub fn run(cli: Cli) -> ExitCode {
         Command::Login(command) => login::run(command),
         Command::Key(command) => key::run(command),
         Command::Audit(args) => audit::run(args),
+        Command::Cluster(cluster::ClusterCommand::Backup(args)) if !args.data_dir.is_empty() => salvage::run(args),
         Command::Cluster(command) => cluster::run(command),
         Command::Node(command) => node::run(command),
         Command::Partition(command) => partition::run(command),
@@ -175,6 +181,7 @@ pub fn run(cli: Cli) -> ExitCode {
         Command::Bench(command) => bench::run(command),
         Command::Inspect(command) => inspect::run(command),
         Command::Verify(args) => verify::run(args),
+        Command::Recover(args) => recover::run(args),
         Command::Completions(args) => completions::run(&args),
         Command::Version => out::print(&Cli::command().render_version()).map(|()| exit::Exit::Done),
     };

@@ -39,6 +39,11 @@ pub use work::Work;
 
 use std::time::Duration;
 
+/// The shard of a node that holds a replica.
+pub fn shard_of(replica: dlog_core::ReplicaId, shards: usize) -> usize {
+    replica.number() as usize % shards
+}
+
 /// When a loop wants its next turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Next {

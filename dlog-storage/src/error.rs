@@ -42,7 +42,7 @@ pub enum StorageError {
         source: Arc<io::Error>,
     },
     /// The file's bytes are damaged. They were not returned to any reader.
-    #[error("{path} is damaged at byte {position}{}: {detail}; run `dlog verify` on the stopped node, and rebuild the replica from its peers", place(.index, .offset))]
+    #[error("{path} is damaged at byte {position}{}: {detail}; `dlog verify` on the stopped node lists all damage", place(.index, .offset))]
     Corrupt {
         /// The file.
         path: String,

@@ -26,7 +26,11 @@ use crate::error::StorageError;
 use crate::whole_file::{self, take};
 use dlog_core::{Boot, BootstrapMember, ClusterId, DirectoryId, EarlierBoots, Identity, NodeId};
 
-const IDENTITY_FILE: &str = "identity";
+pub const IDENTITY_FILE: &str = "identity";
+/// A second copy. A start writes it after it has opened the shards, so it also proves that they exist.
+pub const SPARE_FILE: &str = "identity.spare";
+/// The file's name while a recovery is under way. No version starts on such a directory.
+pub const FROZEN_FILE: &str = "identity.recovering";
 const IDENTITY_MAGIC: &[u8; 8] = b"DLOGIDN\0";
 const VERSION: u32 = 2;
 const FIXED_BYTES: usize = 72;
@@ -38,16 +42,40 @@ const CRC_BYTES: usize = 4;
 /// # Errors
 /// [`StorageError::NeedsOperator`] if it is damaged or of another version; [`StorageError::Io`].
 pub fn load<D: Disk>(disk: &D, root: &str) -> Result<Option<Identity>, StorageError> {
-    let path = whole_file::join(root, IDENTITY_FILE);
+    let first = load_file(disk, root, IDENTITY_FILE);
+    if !matches!(first, Ok(None) | Err(StorageError::NeedsOperator { .. })) {
+        return first;
+    }
+    if load_file(disk, root, FROZEN_FILE)?.is_some() {
+        let detail =
+            "a recovery is under way: finish it with the same `dlog recover`, or give that --cancel".to_owned();
+        return Err(StorageError::NeedsOperator { path: whole_file::join(root, FROZEN_FILE), detail });
+    }
+    load_file(disk, root, SPARE_FILE).ok().flatten().map_or(first, |spare| Ok(Some(spare)))
+}
+
+/// Reads one of the files that hold an identity.
+///
+/// # Errors
+/// As [`load`].
+pub fn load_file<D: Disk>(disk: &D, root: &str, name: &str) -> Result<Option<Identity>, StorageError> {
+    let path = whole_file::join(root, name);
     let Some(bytes) = whole_file::read(disk, &path)? else { return Ok(None) };
     decode(&bytes).map(Some).map_err(|what| StorageError::NeedsOperator {
         path,
         detail: format!(
-            "{what}; without it the node can't tell whose data this is. Move the directory away and replace the node \
-             with a new one. Only a single-node cluster may restore the file from a backup: peers refuse an older \
-             one"
+            "{what}; without an intact identity the node can't tell whose data this is. Replace the node with a new \
+             one, or save its records with `dlog cluster backup DIR --data-dir DATA`"
         ),
     })
+}
+
+/// Writes the second copy of an identity that [`save`] has accepted.
+///
+/// # Errors
+/// As [`save`].
+pub fn save_spare<D: Disk>(disk: &D, root: &str, identity: &Identity) -> Result<(), StorageError> {
+    whole_file::replace(disk, root, SPARE_FILE, &encode(identity))
 }
 
 /// Whether this is the name of the temporary file that a crash during [`save`] may leave.

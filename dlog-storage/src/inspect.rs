@@ -3,10 +3,12 @@
 
 mod journal;
 mod log;
+mod remains;
 
 pub use journal::{JournalReport, journal};
 pub use log::{LogPlace, LogReport, log};
 pub(crate) use log::{inspect_replica, replica_pictures};
+pub use remains::{LogEnds, ShardRemains, segments};
 
 use crate::disk::{Disk, DiskFile};
 use crate::error::StorageError;

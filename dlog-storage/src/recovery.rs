@@ -64,6 +64,7 @@ use bytes::Bytes;
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::write::ReplicaWrite;
 use dlog_core::{ClusterId, LogIndex, ReplicaId, ShardId};
+pub use files::set_replica_aside;
 use net_effect::NetEffects;
 use replay::replay;
 pub(crate) use replay::{LogMaker, Replayed};
@@ -87,6 +88,16 @@ pub(crate) struct ShardPaths {
 /// The disk's errors.
 pub fn rescue_shard<D: Disk>(disk: &D, shard: ShardId) -> Result<(), StorageError> {
     ShardPaths::new("", shard).rescue(disk)
+}
+
+/// Whether a shard has no checkpoint and no log, so that a start would create it anew.
+///
+/// # Errors
+/// The disk's errors.
+pub fn is_shard_empty<D: Disk>(disk: &D, shard: ShardId) -> Result<bool, StorageError> {
+    let paths = ShardPaths::new("", shard);
+    let is_checkpoint = |name: &String| [Slot::A, Slot::B].iter().any(|slot| slot.name() == name);
+    Ok(!list(disk, &paths.dir)?.iter().any(is_checkpoint) && list(disk, &paths.logs)?.is_empty())
 }
 
 impl ShardPaths {
@@ -441,7 +452,7 @@ fn sync_up<D: Disk>(disk: &D, dir: &str) -> Result<(), StorageError> {
 }
 
 /// The names in a folder. Empty if the folder is missing.
-fn list<D: Disk>(disk: &D, dir: &str) -> Result<Vec<String>, StorageError> {
+pub(crate) fn list<D: Disk>(disk: &D, dir: &str) -> Result<Vec<String>, StorageError> {
     match disk.list(dir) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
         names => names.map_err(|error| StorageError::io("list", dir, error)),

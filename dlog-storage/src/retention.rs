@@ -120,6 +120,18 @@ pub fn plan(log: &LogFacts<'_>, limits: RetentionLimits, now: Option<TimestampMs
     RetentionPlan { log_start: log_start.filter(|to| *to > log.log_start), end_segment }
 }
 
+/// The offset below which all passes together would remove the records, if none were added until `then`.
+pub fn forecast(segments: &[SegmentFacts], limits: RetentionLimits, then: TimestampMs) -> Offset {
+    let mut left: u64 = segments.iter().map(|segment| segment.bytes).sum();
+    let goes = |segment: &&SegmentFacts| {
+        left -= segment.bytes;
+        (segment.ended && limits.bytes.is_some_and(|keep| left >= keep))
+            || limits.ms.is_some_and(|ms| is_past(segment, ms, then))
+    };
+    let with_records = segments.iter().filter(|segment| segment.start < segment.end);
+    with_records.take_while(goes).last().map_or(Offset::ZERO, |segment| segment.end)
+}
+
 /// How many of the first segments are removed: those for which `goes` holds, up to `bytes` bytes.
 /// The first segment may be larger.
 fn capped(segments: &[SegmentFacts], bytes: u64, mut goes: impl FnMut(&SegmentFacts) -> bool) -> usize {

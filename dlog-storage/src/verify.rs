@@ -26,6 +26,8 @@ pub struct VerifyReport {
     pub set_aside: u64,
     /// The damage. If there is none, all acknowledged data is intact.
     pub damage: Vec<Damage>,
+    /// For each log with a state machine, the last index that it has dropped. Its state must have that.
+    pub state_starts: Vec<(ReplicaId, dlog_core::LogIndex)>,
 }
 
 /// Checks the data directory `root` of `disk` (empty: the disk's own root). The node should be
@@ -51,6 +53,12 @@ pub fn data_directory<D: Disk>(disk: &D, root: &str, good: &mut dyn FnMut(u64)) 
             return Ok(report);
         }
     };
+    for name in [identity::IDENTITY_FILE, identity::SPARE_FILE] {
+        if let Err(error) = identity::load_file(disk, root, name) {
+            let detail = "the file is damaged (nothing is lost: a start writes it again from its copy)".to_owned();
+            report.damage.push(Damage { detail, ..told(error)? });
+        }
+    }
     if let Err(error) = boots::load(disk, root) {
         report.damage.push(told(error)?);
     }
@@ -90,10 +98,18 @@ impl VerifyReport {
                 good(at.frame.encoded_bytes() as u64)
             })?;
             self.logs += 1;
+            self.state_starts.extend(whose.log.has_state().then(|| (replica, report.first_index.previous())));
             self.frames += report.frames;
             self.damage.extend(report.damage);
             let folder = format!("{dir}/logs/{}/{replica}", whose.log);
             self.check_beside(disk, &folder, replica)?;
+            let named = picture.checkpoint.iter().flat_map(|it| &it.replicas).find(|it| it.state.replica == replica);
+            if let Some(name) =
+                named.filter(|it| it.table.is_none()).and_then(|it| it.producers).map(producers::file_name)
+                && !list(disk, &folder)?.contains(&name)
+            {
+                self.damage.push(told(StorageError::corrupt(&format!("{folder}/{name}"), 0, "the file is missing"))?);
+            }
         }
         Ok(())
     }

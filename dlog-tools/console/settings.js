@@ -22,12 +22,18 @@ const RISKS = [
   [/^kv\.partitioner$/, "A table hides keys in other partitions than this gives them. `dlog topic alter --dry-run` counts those."],
 ];
 
+const deletion = ({ records, is_upper_bound }) => records === null
+  ? "The records that this deletes can't be counted now."
+  : `This deletes ${is_upper_bound ? "up to " : ""}${records.toLocaleString("en")} records.`;
+
 async function preview(topic, key, value) {
   const change = { [key]: value };
-  const [before, after] = [topic.config[key], (await alter(topic.name, change, true)).config[key]].map((text = "default") =>
+  const { config, would_delete } = await alter(topic.name, change, true);
+  const [before, after] = [topic.config[key], config[key]].map((text = "default") =>
     [h("code", {}, visible(text)), meaning(key, text) && ` (${meaning(key, text)})`]);
   const risk = RISKS.find(([keys]) => keys.test(key));
-  dialog("Change this setting?", [h("p", {}, h("code", {}, key), ": ", before, " → ", after), risk && h("p.bad", {}, prose(risk[1]))], "Change", async () => {
+  const warning = [would_delete && deletion(would_delete), risk?.[1]].filter(Boolean).join(" ");
+  dialog("Change this setting?", [h("p", {}, h("code", {}, key), ": ", before, " → ", after), Boolean(warning) && h("p.bad", {}, prose(warning))], "Change", async () => {
     await alter(topic.name, change);
     tell("Changed.");
     refresh();

@@ -2,6 +2,7 @@
 
 pub mod addresses;
 pub mod base64;
+pub mod deletion;
 pub mod exit;
 pub mod out;
 pub mod records;

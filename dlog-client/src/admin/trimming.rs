@@ -34,6 +34,32 @@ impl Admin {
         .await
     }
 
+    /// How many records this change of settings would delete within a minute. Changes nothing.
+    ///
+    /// # Errors
+    /// `unknown_topic`, `invalid_argument`; `timeout` if a partition has no leader; `unsupported` from a
+    /// node before version 0.6.
+    pub async fn deletion_by(&self, name: &str, config: &BTreeMap<String, String>) -> Result<v1::Deletion, Error> {
+        let deadline = self.client.deadline();
+        let topic = self.client.refresh(&topic_name(name)?, false, Instant::now(), deadline).await?;
+        let each = each_partition(&topic, (0..topic.partitions.len() as u32).collect(), |partition| {
+            let (client, topic, selector) = (self.client.clone(), Arc::clone(&topic), (&TopicRef::Id(topic.id)).into());
+            let request =
+                v1::DescribeDeletionRequest { topic: Some(selector), partition: partition.0, config: config.clone() };
+            async move {
+                let call = |connection: Connection, within: Duration| {
+                    let request = client.timed_request(request.clone(), within);
+                    async move { services::replicas_client(connection.channel).describe_deletion(request).await }
+                };
+                client.ask_leader(&topic, partition, "counting the records of", deadline, call).await
+            }
+        });
+        let each = each.await.map_err(|error| error.of_read().of_version("that can't count them"))?;
+        let (records, is_upper_bound) =
+            (each.values().map(|it| it.records).sum(), each.values().any(|it| it.is_upper_bound));
+        Ok(v1::Deletion { records, is_upper_bound })
+    }
+
     /// How many records a trim to this offset would delete; `None` if the leader's version can't
     /// count them. This is for dlog's own commands.
     #[doc(hidden)]

@@ -78,7 +78,20 @@ impl Replica {
 
     fn check_append(&self, message: &PeerMessage) -> Result<(), Refusal> {
         let view = &self.driver.storage().view;
-        if message.term < self.term() || message.index < self.driver.commit() {
+        if message.term < self.term() {
+            return Ok(());
+        }
+        // Only disks that were rolled back can elect a leader that lacks a committed entry. The crate
+        // would tell it that the logs match.
+        let sent =
+            [(message.index, message.log_term)].into_iter().chain(message.entries.iter().map(|it| (it.index, it.term)));
+        let mut committed = sent.take_while(|(index, _)| *index <= self.driver.commit());
+        let differs =
+            |(index, term): &(LogIndex, Term)| *index > view.local_start().index && view.term(*index) != Some(*term);
+        if let Some((index, _)) = committed.find(differs) {
+            return Err(Refusal::Committed(index));
+        }
+        if message.index < self.driver.commit() {
             // The crate answers such a message without reading the entries.
             return Ok(());
         }

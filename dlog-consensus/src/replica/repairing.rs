@@ -6,28 +6,16 @@
 //! damaged frames. It votes and takes entries as usual, since its log still has the same end.
 
 use super::Replica;
+use crate::giving::Giving;
 use crate::input::FetchError;
 use crate::message::{MessageKind, PeerMessage};
 use crate::output::{FetchId, Output};
 use crate::repair::{FaultStatus, Next, Question, of_our_terms};
 use dlog_core::{Fault, Frame, LogIndex, Repaired, ReplicaId, Term};
-use std::collections::BTreeMap;
-
-/// The ids of reads for other replicas' repairs begin here. So they can't collide with those of
-/// appends.
-const FETCHES_FROM: u64 = 1 << 62;
 
 /// The election timeout is multiplied by this during a repair, so it is longer than most repairs.
 /// If no other replica can lead, a leader with damage is better than none.
 pub(crate) const PATIENCE: u32 = 8;
-
-/// Pending reads for other replicas' repairs, each with the replica and the index before the first
-/// frame. Each replica has at most one.
-#[derive(Debug, Default)]
-pub(crate) struct Giving {
-    reads: BTreeMap<FetchId, (ReplicaId, LogIndex)>,
-    count: u64,
-}
 
 impl Replica {
     /// The damaged parts of the log, and whether other replicas have them.
@@ -85,28 +73,17 @@ impl Replica {
     /// Handles another replica's request for lost frames. They are read if this log has them.
     pub(super) fn on_repair_request(&mut self, message: &PeerMessage, out: &mut Vec<Output>) {
         let view = &self.driver.storage().view;
-        let (after, first) = (message.index, message.index.next());
-        let to = message.commit.min(view.written().index).next();
-        if after < view.local_start().index || first >= to {
-            self.give(message.from, after, None, out);
-            return;
-        }
-        self.giving.reads.retain(|_, (peer, _)| *peer != message.from);
-        self.giving.count += 1;
-        let fetch = FetchId(FETCHES_FROM + self.giving.count);
-        self.giving.reads.insert(fetch, (message.from, after));
-        let max_bytes = self.options.append_bytes_max as u64;
-        out.push(Output::ReadEntries { fetch, from: first, to, max_bytes, peer: message.from });
+        let (has, bytes) = (view.local_start().index..=view.written().index, self.options.append_bytes_max);
+        let answer = blank(self, MessageKind::RepairResponse, message.from, message.index);
+        out.push(self.giving.begin(answer, message.commit, has, bytes));
     }
 
     /// Handles frames that were read for another replica's repair or for a lagging peer.
     pub(super) fn on_read(&mut self, fetch: FetchId, result: Result<Vec<Frame>, FetchError>, out: &mut Vec<Output>) {
-        if fetch.0 < FETCHES_FROM {
-            return self.on_entries_read(fetch, result);
-        }
-        if let Some((peer, after)) = self.giving.reads.remove(&fetch) {
-            let follows = |frames: &Vec<Frame>| frames.first().is_some_and(|frame| frame.index == after.next());
-            self.give(peer, after, result.ok().filter(follows), out);
+        if Giving::owns(fetch) {
+            out.extend(self.giving.finish(fetch, result));
+        } else {
+            self.on_entries_read(fetch, result);
         }
     }
 
@@ -122,13 +99,6 @@ impl Replica {
             self.failed_fetches += 1;
             self.driver.storage_mut().forget_fetch(fetch);
         }
-    }
-
-    fn give(&self, to: ReplicaId, after: LogIndex, frames: Option<Vec<Frame>>, out: &mut Vec<Output>) {
-        let reject = frames.is_none();
-        let entries = frames.unwrap_or_default().iter().map(crate::message::WireEntry::of_frame).collect();
-        let message = PeerMessage { entries, reject, ..blank(self, MessageKind::RepairResponse, to, after) };
-        out.push(Output::Send { message });
     }
 }
 

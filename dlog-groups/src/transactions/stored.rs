@@ -125,7 +125,7 @@ pub(super) fn forget(state: &impl StateView, name: &str, used_ms: i64, now: Now)
     Some((key(IDLE, name), (used_ms > now.wall_ms).then(|| encode(&Id { used_ms: now.wall_ms, ..id }))))
 }
 
-fn all_idle(state: &impl StateView) -> impl Iterator<Item = (String, Id, usize)> {
+pub(super) fn all_idle(state: &impl StateView) -> impl Iterator<Item = (String, Id, usize)> {
     state.scan(IDLE).into_iter().filter_map(|(key, value)| {
         Some((str::from_utf8(&key[IDLE.len()..]).ok()?.to_owned(), decode(&value)?, key.len() + value.len()))
     })

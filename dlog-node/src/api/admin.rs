@@ -10,6 +10,7 @@ mod compact;
 pub mod create;
 pub mod defaults;
 mod delete;
+pub mod deletion;
 mod describe;
 mod finish_upgrade;
 pub mod group_session;

@@ -242,7 +242,7 @@ pub(super) fn check_leader(context: &NodeContext, catalogue: &Catalogue, log: Lo
     if context.is_stopping() {
         return Err(transferring_leadership(context, log));
     }
-    context.config.single_node_rule(catalogue.nodes().len())?;
+    context.config.single_node_rule(catalogue.nodes_ever())?;
     context.leading_replica(log).map(drop)
 }
 

@@ -6,6 +6,7 @@ pub mod local;
 pub mod metadata;
 mod placement;
 pub mod quorum;
+pub mod salvage;
 mod stats;
 mod status;
 

@@ -92,6 +92,7 @@ mod tests {
 
     fn progress(leader: Option<ReplicaId>) -> ReplicaProgress {
         ReplicaProgress {
+            is_stopped: false,
             open_from: None,
             has_transactions: false,
             high_watermark: Offset::ZERO,

@@ -47,9 +47,10 @@ impl NodeContext {
     }
 
     /// Whether another node leads group 0. A leader itself can't be behind, even if its disk is too
-    /// full for its registration.
+    /// full for its registration. And nobody catches up with the other side of a fork.
     fn hears_of_leader(&self) -> bool {
-        let leader = self.replicas.get(LogId::GROUP_ZERO).and_then(|replica| replica.progress().leader);
+        let replica = self.replicas.get(LogId::GROUP_ZERO).filter(|replica| replica.fork.get().is_none());
+        let leader = replica.and_then(|replica| replica.progress().leader);
         leader.is_some_and(|leader| leader.node() != self.node_id())
     }
 }

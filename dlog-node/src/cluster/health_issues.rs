@@ -2,6 +2,7 @@
 //! health.
 
 pub mod addresses;
+mod damage;
 pub mod fullness;
 pub mod mirrors;
 pub mod stalls;
@@ -9,21 +10,19 @@ mod tier;
 
 use crate::base::clock::agreement::Verdict;
 use crate::base::clock::show_time;
-use crate::base::names::name_of_log;
 use crate::cluster::report::compacts;
 use crate::metrics::process;
-use crate::shard::replicas::{CompactionStatus, Difference, ReplicaHandle};
+use crate::shard::replicas::CompactionStatus;
 use crate::state::context::NodeContext;
 use crate::state::groups::TopicLag;
 use crate::state::oversized::{Refusals, is_oversized};
 use crate::state::view::INSECURE;
-use dlog_consensus::{Role, Status};
+use dlog_consensus::Role;
 use dlog_core::{Inodes, LogId, Space, text};
 use dlog_protocol::tls::certificates::WARN_AHEAD;
 use dlog_protocol::v1::NodeTrouble;
 use dlog_replication::health::REASONS_PER_CODE_MAX;
 use jiff::{SignedDuration, Timestamp};
-use std::sync::Arc;
 use std::time::Duration;
 
 /// The code of a node whose tables have no index.
@@ -47,8 +46,7 @@ pub fn health_issues(context: &NodeContext) -> Vec<NodeTrouble> {
     let all =
         all.chain(unusable_provider(context)).chain(failed_index(context)).chain(retention_waits).chain(files_removed);
     let all = all.chain(stalls::issues(context)).chain(lookups(context)).chain(mirrors::issues(context));
-    let all =
-        all.chain(damaged(context)).chain(different(context)).chain(lost(context)).chain(fullness::issues(context));
+    let all = all.chain(damage::issues(context)).chain(lost(context)).chain(fullness::issues(context));
     let all = all.chain(super::queues::issues(context)).chain(addresses::issues(context)).chain(oversized(context));
     all.chain(compaction(context)).chain(super::transactions::stuck(context)).chain(tier::issues(context)).collect()
 }
@@ -316,61 +314,6 @@ fn slow_disk(context: &NodeContext) -> Option<NodeTrouble> {
         next: "check what else uses that disk; dlog bench disk --dir DIR measures its speed".into(),
         warning: true,
     })
-}
-
-/// Problems of replicas that have lost frames on their disk, or that can't start.
-fn damaged(context: &NodeContext) -> Vec<NodeTrouble> {
-    let statuses = context.shards.iter().map(|shard| shard.status.lock().expect("no holder panics").clone());
-    let catalogue = context.catalogue();
-    let issue = |status: &Status| {
-        let first = status.faults.iter().find(|fault| fault.lost).or(status.faults.first());
-        let (detail, next) = match (&status.stuck, first) {
-            (Some(reason), _) => (
-                format!("its replica {} can't start: {reason}", status.replica),
-                "move the replica to another node and back",
-            ),
-            (None, Some(fault)) if fault.lost => (
-                format!(
-                    "the entries {} to {} are damaged here, and no other replica has them",
-                    fault.first, fault.last
-                ),
-                "start the nodes that are down; entries that none of them has are lost, and reading them returns \
-                 corrupt_data",
-            ),
-            (None, Some(fault)) => (
-                format!(
-                    "the entries {} to {} are damaged here; they are being fetched from the other replicas",
-                    fault.first, fault.last
-                ),
-                "wait; if it persists, start the nodes that are down, and check the disk",
-            ),
-            (None, None) => return None,
-        };
-        let subject = format!("{} on {}", name_of_log(&catalogue, status.log), context.config.name);
-        Some(NodeTrouble { code: "replica_damaged".into(), subject, detail, next: next.into(), warning: false })
-    };
-    statuses.flat_map(|statuses| statuses.values().filter_map(issue).collect::<Vec<_>>()).collect()
-}
-
-/// Problems of logs that are led here if another replica has different entries.
-fn different(context: &NodeContext) -> Vec<NodeTrouble> {
-    let catalogue = context.catalogue();
-    let issue = |handle: Arc<ReplicaHandle>| {
-        let Difference { node, same, differs } = handle.difference()?;
-        let other = catalogue.node_name(node);
-        Some(NodeTrouble {
-            code: "replicas_differ".into(),
-            subject: name_of_log(&catalogue, handle.log),
-            detail: format!(
-                "{} and {other} have different entries between {same} and {differs}, although both pass their \
-                 checksums",
-                context.config.name
-            ),
-            next: "compare `dlog inspect log` on all replicas, then move the one that differs to another node".into(),
-            warning: false,
-        })
-    };
-    context.replicas.all().into_iter().filter_map(issue).collect()
 }
 
 #[cfg(test)]

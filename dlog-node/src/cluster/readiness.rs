@@ -72,7 +72,7 @@ impl Readiness {
         if !*context.registered.borrow() {
             return Err("the node isn't registered yet: is a majority of the metadata group's nodes up?".into());
         }
-        context.config.single_node_rule(context.catalogue().nodes().len()).map_err(|error| error.message)?;
+        context.config.single_node_rule(context.catalogue().nodes_ever()).map_err(|error| error.message)?;
         if let Some(name) = context.missing_topics().first() {
             return Err(format!("the topic {name} of --create-topics doesn't exist yet"));
         }

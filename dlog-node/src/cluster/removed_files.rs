@@ -1,5 +1,6 @@
 //! Looks for files that another program has removed from the data directory. Open ones are saved.
 //! Other segments are reported as damage, so that they are fetched while other replicas have them.
+//! The state store is checked here too, since the scrub reads only segments.
 
 use crate::state::context::NodeContext;
 use dlog_core::{ShardId, text};
@@ -11,6 +12,8 @@ use std::time::{Duration, Instant};
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// The replicas whose folders are listed at one look, unless something was found.
 const REPLICAS_PER_LOOK: usize = 64;
+/// All of the state store is read once an hour.
+const LOOKS_PER_STATE_CHECK: usize = 1800;
 /// How long health tells of saved files. The program that removed them will run again.
 const REPORTED_FOR: Duration = Duration::from_secs(24 * 3600);
 const NEXT: &str =
@@ -53,6 +56,11 @@ fn look_once(context: &NodeContext, disk: &OsDisk, look: usize) -> (Vec<String>,
         Ok(restored) => saved.extend(restored.map(str::to_owned)),
         Err(error) => failure = failure.or(Some(error)),
     }
+    match context.groups.states.database.rescue_log() {
+        Ok(was_removed) => saved.extend(was_removed.then(|| "state/*.log".to_owned())),
+        Err(error) => failure = failure.or(Some(error)),
+    }
+    check_state(context, look);
     let all = context.replicas.all();
     let turns = if saved.is_empty() { all.len().div_ceil(REPLICAS_PER_LOOK).max(1) } else { 1 };
     for handle in all.iter().skip(look % turns).step_by(turns) {
@@ -60,4 +68,20 @@ fn look_once(context: &NodeContext, disk: &OsDisk, look: usize) -> (Vec<String>,
         missing.into_iter().flatten().for_each(|segment| handle.report_segment(segment));
     }
     (saved, failure)
+}
+
+/// Notes damage that would stop the next start.
+fn check_state(context: &NodeContext, look: usize) {
+    let known = || context.replicas.state_damaged.lock().expect("no holder panics");
+    let (database, reads_all) =
+        (&context.groups.states.database, (look + 1).is_multiple_of(LOOKS_PER_STATE_CHECK) || known().is_some());
+    let checked = if reads_all { database.check() } else { database.check_names() };
+    *known() = checked.err().map(|error| NodeTrouble {
+        code: "state_damaged".into(),
+        subject: context.config.name.clone(),
+        detail: format!("its state store is damaged, so it may not start again: {error}"),
+        next: "don't restart it: run `dlog cluster backup DIR`, add a new node, and `dlog node decommission` this one"
+            .into(),
+        warning: false,
+    });
 }

@@ -28,6 +28,7 @@ use dlog_replication::bootstrap::group_zero_replica;
 use dlog_replication::reconcile::LocalReplica;
 use dlog_replication::{Catalogue, LocalReplicas};
 use dlog_shard::CommitterMessage;
+use dlog_storage::identity::save_spare;
 use dlog_storage::retention::RetentionLimits;
 use dlog_storage::space_keeper::with_room;
 use dlog_storage::state_store::rocks::StateDatabase;
@@ -128,8 +129,7 @@ pub fn start(
     let (inboxes, queues): (Vec<Inbox>, Vec<_>) = (0..identity.shards).map(|_| Inbox::new()).unzip();
     let (disk_senders, disk_queues): (Vec<_>, Vec<_>) = (0..identity.shards).map(|_| mpsc::channel()).unzip();
     let group_zero = group_zero_replica(identity.node);
-    let state = config.data_dir.join("state");
-    let database = with_room(disk, (0..identity.shards).map(ShardId), || StateDatabase::open(&state))?;
+    let database = open_state(config, identity, disk)?;
     let (store, coordinators) = (database.of_group_zero()?, States::new(database));
     let mut found = coordinators.found()?;
     found.insert(group_zero, StateFound { applied: store.applied(), origin: store.origin()? });
@@ -169,6 +169,7 @@ pub fn start(
         tombstones.extend(started.tombstones);
         shards.push(started.threads);
     }
+    with_room(disk, (0..identity.shards).map(ShardId), || save_spare(disk, "", identity))?;
     let standing_ids: BTreeSet<ReplicaId> = standing.iter().map(|local: &LocalReplica| local.replica).collect();
     coordinators.keep(|replica| standing_ids.contains(&replica))?;
     let states = StatesMachine { states: coordinators.clone(), inboxes: inboxes.clone(), disks: disk_senders.clone() };
@@ -184,6 +185,15 @@ pub fn start(
     }
     let threads = EngineThreads { shards, synced, apply, apply_handles, scrub, trash };
     Ok(Engine { clock_agreement, replicas, outboxes, catalogue, applied, coordinators, confirmed, local, threads })
+}
+
+fn open_state(config: &NodeConfig, identity: &Identity, disk: &OsDisk) -> anyhow::Result<StateDatabase> {
+    let state = config.data_dir.join("state");
+    let database = with_room(disk, (0..identity.shards).map(ShardId), || StateDatabase::open(&state))?;
+    // Damage that a later read meets would end the node, again after every restart.
+    database.check()?;
+    super::damage::check_shards(disk, identity, database.of_group_zero()?.applied())?;
+    Ok(database)
 }
 
 /// Checks that this version, with these settings, may serve the cluster.

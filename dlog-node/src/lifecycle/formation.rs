@@ -123,7 +123,7 @@ fn draw(config: &NodeConfig, disk: &OsDisk) -> anyhow::Result<Identity> {
     if !foreign.is_empty() {
         bail!(StartError::needs_operator(format!(
             "the data directory {} isn't empty ({}) but has no identity file: it is not a dlog data directory, or it \
-             is incomplete. Use an empty directory, or restore the missing file",
+             is incomplete. Use an empty directory, or save its records with `dlog cluster backup DIR --data-dir DATA`",
             config.data_dir.display(),
             foreign.join(", ")
         )));

@@ -6,7 +6,7 @@ use crate::auth::{Auth, Transport};
 use dlog_core::error::ErrorCode;
 use dlog_protocol::peer_stream::{self, Halves};
 use dlog_protocol::tls::{self, TlsClient};
-use dlog_protocol::v1::{Hello, PeerBundle, PeerNotice, StreamPriority};
+use dlog_protocol::v1::{Hello, PeerBundle, StreamPriority, Welcome};
 use std::io;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -59,7 +59,7 @@ pub async fn dial(
     let (transport, (mut notices, mut bundles)) = connect(address, auth.tls_to_peers().as_ref()).await?;
     let first = PeerBundle { hello: Some(check.own(priority)), ..PeerBundle::default() };
     bundles.send(&first).await.map_err(|error| ended(&error))?;
-    let answer = timeout(HELLO_TIMEOUT, notices.next::<PeerNotice>()).await;
+    let answer = timeout(HELLO_TIMEOUT, notices.next::<Welcome>()).await;
     let first = answer.map_err(|_| format!("{address} did not answer the hello"))?.map_err(|error| ended(&error))?;
     let first = first.ok_or("the peer ended the stream")?;
     let name = first.hello.as_ref().map(|hello| hello.name.as_str());
@@ -72,6 +72,7 @@ pub async fn dial(
         return Err(Down { refused: !is_passing, ..error.message.as_str().into() });
     }
     let hello = first.hello.ok_or_else(|| Down::refused("the stream doesn't begin with a hello"))?;
+    check.check_own_journal(peer, &first.reported).map_err(Down::refused)?;
     Ok(Dialed { transport, hello, halves: (notices, bundles) })
 }
 

@@ -96,6 +96,32 @@ impl HelloCheck {
         }
     }
 
+    /// The answer to a hello that was admitted.
+    pub fn welcome(&self, peer: Admitted, priority: v1::StreamPriority) -> v1::Welcome {
+        let reported = self.peers.lock().expect("no holder panics").reported(peer.node).into_iter();
+        let reported =
+            reported.map(|(shard, group)| v1::SyncedGroup { shard: shard.0.into(), group: group.0 }).collect();
+        v1::Welcome { hello: Some(self.own(priority)), reported, ..v1::Welcome::default() }
+    }
+
+    /// Ends this node if it has less than it had reported. Only the node itself can judge that within
+    /// one boot, since a hello may arrive after a later report.
+    ///
+    /// # Errors
+    /// The reason.
+    pub fn check_own_journal(&self, peer: &str, reported: &[v1::SyncedGroup]) -> Result<(), String> {
+        if groups_of(reported).all(|(shard, group)| self.synced.has(shard, group)) {
+            return Ok(());
+        }
+        let why = format!(
+            "{peer} knows of writes of this process that it no longer has: its machine was resumed from a snapshot. It \
+             exits, since it has forgotten acks and votes. Replace the node; or, if all nodes were rolled back, stop \
+             them and run `dlog recover --rolled-back`"
+        );
+        self.end(why.clone());
+        Err(why)
+    }
+
     /// How far this node's own shards are synced.
     pub fn synced(&self) -> &SyncedGroups {
         &self.synced
@@ -249,11 +275,15 @@ impl HelloCheck {
             return;
         }
         let reason = match start.removed {
-            true => format!("{text}. This process exits; its data directory is no longer needed"),
+            true => format!(
+                "{text}. This process exits. If the cluster was recovered without it, `dlog cluster backup DIR \
+                 --data-dir DATA` saves what only it has; otherwise its data directory is no longer needed"
+            ),
             false => format!(
                 "{peer} refuses this start of the data directory: {text}. This process exits so that no acknowledged \
                  record is lost; don't start this directory again. If the original directory still exists as the \
-                 node left it, restore that; otherwise replace the node with a new one"
+                 node left it, restore that; otherwise replace the node with a new one. If all nodes come from \
+                 snapshots, stop them and run `dlog recover --rolled-back`"
             ),
         };
         self.refused.send_replace(Some(reason));

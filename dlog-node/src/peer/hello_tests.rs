@@ -70,3 +70,17 @@ fn a_foreign_node_is_refused_but_not_for_good() {
     assert!(judge.check(Some(&foreign)).expect_err("another cluster").start.is_none());
     assert!(judge.check(None).expect_err("no hello").start.is_none());
 }
+
+#[tokio::test]
+async fn a_process_that_is_resumed_from_a_snapshot_ends() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (judge, original, resumed) = (node(&dir, 1, 1, [0, 0]), node(&dir, 2, 5, [10, 20]), node(&dir, 2, 5, [10, 20]));
+    let peer = judge.check(Some(&hello(&original))).expect("a first boot");
+    original.synced().note(ShardId(1), GroupNumber(23));
+    judge.note_synced(peer, &[v1::SyncedGroup { shard: 1, group: 23 }]);
+    let peer = judge.check(Some(&hello(&resumed))).expect("it looks like a late hello");
+    let reported = judge.welcome(peer, v1::StreamPriority::Consensus).reported;
+    assert_eq!(original.check_own_journal("n1", &reported), Ok(()));
+    assert!(resumed.check_own_journal("n1", &reported).is_err());
+    assert!(resumed.refused().await.contains("resumed from a snapshot"));
+}

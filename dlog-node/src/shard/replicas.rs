@@ -19,7 +19,8 @@ use dlog_consensus::Role;
 use dlog_core::table::Coverage;
 use dlog_core::transaction::AbortIndex;
 use dlog_core::{LogId, LogIndex, NodeId, Offset, ReplicaId};
-use dlog_protocol::v1::NodeTrouble;
+use dlog_protocol::v1::{NodeTrouble, SalvageRequest};
+use dlog_recovery::salvage::Salvage;
 use dlog_shard::Tail;
 use dlog_storage::{Ages, LogReader, OsDisk, SegmentName, StorageError, WrittenOut};
 use std::collections::btree_map::Entry;
@@ -53,6 +54,10 @@ pub struct ReplicaHandle {
     pub(crate) tail: Arc<Tail>,
     has_readers: AtomicBool,
     difference: Mutex<Option<Difference>>,
+    /// A leader that lacks an entry which is committed here, and that entry.
+    pub(crate) fork: OnceLock<(NodeId, LogIndex)>,
+    /// What a backup is reading from its files, and the request with which that began.
+    pub(crate) salvage: Arc<tokio::sync::Mutex<Option<(SalvageRequest, Salvage)>>>,
     cleaning: Mutex<Cleaning>,
     lag_check: Mutex<ends::LagCheck>,
     aborts: Mutex<Arc<AbortIndex>>,
@@ -91,6 +96,8 @@ impl ReplicaHandle {
             tail: Arc::default(),
             has_readers: AtomicBool::new(false),
             difference,
+            fork: OnceLock::new(),
+            salvage: Arc::default(),
             cleaning,
             lag_check,
             aborts,
@@ -187,6 +194,7 @@ pub struct Replicas {
     pub(crate) retention_waits: Mutex<Option<NodeTrouble>>,
     /// What another program has removed from the data directory lately.
     pub(crate) files_removed: Mutex<Option<NodeTrouble>>,
+    pub(crate) state_damaged: Mutex<Option<NodeTrouble>>,
     pub(crate) errands: Errands,
     pub(crate) tier: Arc<Tier>,
 }

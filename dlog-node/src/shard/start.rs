@@ -252,8 +252,9 @@ fn take_in(
         }
         Loaded::Waits(damaged) => {
             plan.metrics.faults_found.add(damaged.faults().len() as u64);
+            let progress = damaged.status().progress;
             host.add_damaged(*damaged);
-            ReplicaProgress::default()
+            progress
         }
     };
     Ok((log, id, progress, reader))

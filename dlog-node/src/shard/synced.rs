@@ -41,6 +41,10 @@ impl SyncedGroups {
         self.now[usize::from(shard.0)].store(group.0, Ordering::Release);
     }
 
+    pub fn has(&self, shard: ShardId, group: GroupNumber) -> bool {
+        self.now.get(usize::from(shard.0)).is_some_and(|now| now.load(Ordering::Acquire) >= group.0)
+    }
+
     /// The groups that this start recovered, for the hello.
     pub fn recovered(&self) -> Vec<v1::SyncedGroup> {
         let numbered = (0u32..).zip(&self.recovered);

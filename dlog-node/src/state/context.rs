@@ -178,14 +178,12 @@ impl NodeContext {
     /// # Errors
     /// `not_leader` if this node has no replica of `log`.
     pub fn replica(&self, log: LogId) -> Result<Arc<ReplicaHandle>, ErrorDetail> {
-        self.replicas.get(log).ok_or_else(|| {
-            ErrorDetail::rejected(
-                ErrorCode::NotLeader,
-                Stage::Service,
-                "this node has no replica of the partition; ask for its leader again",
-            )
-            .with_node(&self.config.name)
-        })
+        let text = match self.replicas.get(log) {
+            Some(handle) if !handle.progress().is_stopped => return Ok(handle),
+            Some(_) => "this node's replica of the partition is damaged, and can't start; see `dlog cluster health`",
+            None => "this node has no replica of the partition; ask for its leader again",
+        };
+        Err(ErrorDetail::rejected(ErrorCode::NotLeader, Stage::Service, text).with_node(&self.config.name))
     }
 
     /// The replica of `log` on this node, if there is one.

@@ -1,6 +1,7 @@
 //! The next id of each kind that the catalogue assigns. Ids only rise, so none is reused, even
 //! after a deletion.
 
+use super::recovery::SKIPPED_IDS;
 use super::state::{IdsValue, Key};
 use crate::changes::Changes;
 use crate::command::AllocateProducerIds;
@@ -138,16 +139,28 @@ impl Ids {
             let message = format!("{count} producer ids were asked for; allowed are 1 to {PRODUCER_IDS_MAX}");
             return Err(Rejection::new(RejectionCode::InvalidArgument, message));
         }
-        let Range { start, end } = ProducerId::RANDOM;
-        let first = match cluster.filter(|_| self.next_producer.is_counted()) {
-            Some(cluster) => ProducerId(start + (u128::from_be_bytes(cluster) % (end - start) as u128) as i64),
-            None => self.next_producer,
-        };
+        let first = self.first_producer(cluster);
         let Some(next) = first.0.checked_add(i64::from(count)) else {
             return Err(Rejection::new(RejectionCode::LimitReached, "the producer ids of this cluster are used up"));
         };
         self.next_producer = ProducerId(next);
         self.save(changes);
         Ok(CommandOutcome::ProducerIds { first, count })
+    }
+
+    fn first_producer(&self, cluster: Option<[u8; 16]>) -> ProducerId {
+        let Range { start, end } = ProducerId::RANDOM;
+        match cluster.filter(|_| self.next_producer.is_counted()) {
+            Some(cluster) => ProducerId(start + (u128::from_be_bytes(cluster) % (end - start) as u128) as i64),
+            None => self.next_producer,
+        }
+    }
+
+    /// Passes the ids that lost nodes may have given.
+    pub(crate) fn skip(&mut self, cluster: Option<[u8; 16]>, first_term: Term) {
+        self.next_topic.0 += u64::from(SKIPPED_IDS);
+        self.next_log.0 += u64::from(SKIPPED_IDS);
+        self.next_producer = ProducerId(self.first_producer(cluster).0 + (1 << 32));
+        self.first_term = first_term;
     }
 }

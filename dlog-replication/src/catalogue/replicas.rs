@@ -3,6 +3,7 @@
 
 use super::placement::PlacementError;
 use super::{Catalogue, REPLICAS_DEFAULT, TopicInfo, refuse_placement};
+use crate::level::LEVEL_OF_FIVE_COORDINATORS;
 use crate::outcome::{Rejection, RejectionCode};
 use dlog_core::LogKind;
 use dlog_core::limits::REPLICAS_PER_PARTITION_MAX;
@@ -10,9 +11,11 @@ use dlog_core::limits::REPLICAS_PER_PARTITION_MAX;
 impl Catalogue {
     /// The number of replicas that each partition of a topic should have. For the coordinators'
     /// logs it follows the number of nodes. Otherwise a cluster that began with one node would keep
-    /// the state of all consumer groups on that node alone.
+    /// the state of all consumer groups on that node alone, and five nodes wouldn't survive the loss of two.
     pub fn replicas_wanted(&self, topic: &TopicInfo) -> u32 {
+        let takes_five = || self.level >= LEVEL_OF_FIVE_COORDINATORS && self.nodes.takers() >= 5;
         match topic.first_log.kind() {
+            LogKind::Coordinator if takes_five() => 5,
             LogKind::Coordinator => self.replicas_default(),
             _ => topic.replicas,
         }

@@ -18,7 +18,7 @@ pub enum LoadError {
         key: String,
     },
     /// A value that can't be read.
-    #[error("the value of {key} in the state store can't be read ({reason}); rebuild this node from its peers")]
+    #[error("the value of {key} in the state store can't be read ({reason})")]
     Value {
         /// The key, escaped.
         key: String,
@@ -26,7 +26,7 @@ pub enum LoadError {
         reason: String,
     },
     /// Entries that contradict each other.
-    #[error("the state store contradicts itself: {reason}; rebuild this node from its peers")]
+    #[error("the state store contradicts itself: {reason}")]
     Inconsistent {
         /// What is wrong.
         reason: String,

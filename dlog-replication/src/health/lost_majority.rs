@@ -75,8 +75,10 @@ impl<'a> LostMajority<'a> {
         let mut answering = self.reports.keys().filter(|node| self.answers(**node));
         if let Some(survivor) = self.survivors.first().or_else(|| answering.next()) {
             let node = text::flag("--node", &self.catalogue.node_name(*survivor));
-            next +=
-                &format!("; if the data is lost for good, save what each survivor has: dlog cluster backup DIR {node}");
+            next += &format!(
+                "; if the data is lost for good, stop the survivors and see `dlog recover --help`, or save what each \
+                 survivor has: dlog cluster backup DIR {node}"
+            );
         }
         reasons.add(Reason::new("majority_lost", "cluster", detail, next));
     }

@@ -81,7 +81,10 @@ fn under_replicated(
     };
     let next = match behind.is_empty() {
         true => {
-            format!("wait while replicas are added (dlog cluster health --wait); that needs {wanted} nodes that answer")
+            format!(
+                "wait while replicas are added (dlog cluster health --wait); that needs {wanted} nodes that \
+                     answer, and `dlog serve --join` adds one"
+            )
         }
         false => "wait if a node has just started (dlog cluster health --wait), else start the nodes that are down"
             .to_owned(),

@@ -3,7 +3,7 @@
 //! unless dlog behaves differently.
 
 use super::values::{Number, Unit, Values};
-use super::{COMPRESSION, DISCARD, MIN_IN_SYNC, REMOTE_STORAGE, SettingError};
+use super::{COMPRESSION, DISCARD, MIN_IN_SYNC, PROTECTED, REMOTE_STORAGE, SettingError};
 use dlog_core::copy;
 use dlog_core::limits::{
     BATCH_BYTES_DEFAULT, BATCH_BYTES_MAX, BATCH_BYTES_MIN, SEGMENT_BYTES_DEFAULT, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN,
@@ -54,7 +54,7 @@ const PARTITIONERS: [(&str, &str); 4] =
 
 /// Those with an effect come first. The arguments of a number are its least value, its greatest
 /// value and its default.
-pub static SETTINGS: [Setting; 42] = [
+pub static SETTINGS: [Setting; 43] = [
     new("cleanup.policy", Values::Policy).field(6).broker("log.cleanup.policy"),
     new(COMPRESSION, Values::Word(&CODECS)).broker(COMPRESSION),
     size("max.batch.bytes", 0, INT, BATCH_BYTES_DEFAULT as i64)
@@ -62,6 +62,7 @@ pub static SETTINGS: [Setting; 42] = [
         .field(2)
         .kafka("max.message.bytes")
         .broker("message.max.bytes"),
+    switch(PROTECTED, false),
     size("retention.bytes", i64::MIN, LONG, -1)
         .unlimited(-1)
         .limits(1 << 10, 1 << 50)
@@ -180,7 +181,7 @@ impl Setting {
     /// Whether Kafka has it. Kafka's protocol neither shows nor changes the others, since tools copy
     /// what they read to other clusters, and reset what they don't know.
     pub fn is_of_kafka(&self) -> bool {
-        self.name != DISCARD && !self.marks_kind()
+        ![DISCARD, PROTECTED].contains(&self.name) && !self.marks_kind()
     }
 
     /// Whether it makes a topic a table or a mirror. Other topics don't list it.

@@ -85,6 +85,8 @@ const CONTRACT: &[&str] = &[
     "dlog inspect segment file",
     "dlog inspect journal file",
     "dlog verify --data-dir dir",
+    "dlog recover --data-dir dir --survivors a,b --reports r --discard t/0 --accept-loss --yes",
+    "dlog cluster backup out --data-dir a --data-dir b",
     "dlog bench produce --topic t --record-bytes 1KiB --duration 10s --window 256 --partitions 6 --acks quorum -o json",
     "dlog bench latency --rate 200/s",
     "dlog bench consume --topic t --duration 5s --rate 200 --window 9 --acks all -o json",

@@ -1,10 +1,15 @@
 //! `dlog verify`: checks every checksum of a stopped node's data directory. Never writes.
 
-use super::inspect::{place_text, require_folder};
+use super::inspect::place_text;
+use super::stopped_node::StoppedNode;
 use anyhow::Context;
+use dlog_core::LogIndex;
+use dlog_node::lifecycle::damage::{check_shards, ways_back};
+use dlog_recovery::StoredStates;
+use dlog_replication::bootstrap::group_zero_replica;
 use dlog_storage::inspect::Damage;
 use dlog_storage::verify::{VerifyReport, data_directory};
-use dlog_storage::{DirectoryLock, OsDisk};
+use dlog_storage::{Identity, StorageError, identity};
 use dlog_tools::cli::progress::Progress;
 use dlog_tools::cli::{Output, runtime};
 use dlog_tools::format::exit::Exit;
@@ -32,23 +37,18 @@ pub fn run(args: VerifyArgs) -> anyhow::Result<Exit> {
 fn verify(args: &VerifyArgs) -> anyhow::Result<Exit> {
     let shown = args.data_dir.display();
     let cannot = || format!("can't verify {shown}");
-    require_folder(&args.data_dir).with_context(cannot)?;
-    // The lock keeps a node from starting during the check. If the lock file is missing, no node
-    // has ever used the directory, and the file is not created.
-    let lock = match args.data_dir.join("lock").is_file() {
-        true => Some(DirectoryLock::acquire(&args.data_dir).with_context(cannot)?),
-        false => None,
-    };
-    let disk = OsDisk::new(&args.data_dir).with_context(cannot)?;
+    let node = StoppedNode::lock(&args.data_dir).with_context(cannot)?;
     let mut progress = Progress::new(segment_bytes(&args.data_dir));
     let mut done = 0;
-    let report = data_directory(&disk, "", &mut |bytes| {
+    let report = data_directory(&node.disk, "", &mut |bytes| {
         done += bytes;
         progress.at(done);
     });
     progress.finish();
-    let report = report.map_err(|error| anyhow::anyhow!("{error}")).with_context(cannot)?;
-    drop(lock);
+    let mut report = report.map_err(|error| anyhow::anyhow!("{error}")).with_context(cannot)?;
+    let identity = identity::load(&node.disk, "").ok().flatten();
+    report.damage.extend(identity.as_ref().map(|identity| check_state(&node, identity, &report)).unwrap_or_default());
+    drop(node);
     if args.output.is_json() {
         out::json(&to_json(&report))?;
         return Ok(if report.damage.is_empty() { Exit::Done } else { Exit::Failed });
@@ -68,10 +68,38 @@ fn verify(args: &VerifyArgs) -> anyhow::Result<Exit> {
     }
     if !report.damage.is_empty() {
         out::line(&report.damage.iter().map(place_text).collect::<Vec<_>>().join("\n"))?;
-        out::note("next: keep the other nodes running; the damaged replicas of this node must be rebuilt from them");
+        let ways = ways_back(&args.data_dir, identity.as_ref().map_or("NAME", |identity| &identity.name));
+        out::note(format!(
+            "next: start the node, which repairs what it can, and see `dlog cluster health`. If it doesn't start, {ways}"
+        ));
         return Ok(Exit::Failed);
     }
     Ok(Exit::Done)
+}
+
+/// Checks the state store, and that it fits the shards.
+fn check_state(node: &StoppedNode, identity: &Identity, report: &VerifyReport) -> Vec<Damage> {
+    let (states, mut errors) = match node.states(identity.node, true) {
+        Ok(states) => (states, Vec::new()),
+        Err(error) => (StoredStates::new(), vec![error]),
+    };
+    let applied = |replica| states.get(&replica).map_or(LogIndex::ZERO, |state| state.found.applied);
+    if errors.is_empty() && report.state_starts.iter().any(|(replica, start)| applied(*replica) < *start) {
+        errors.push(StorageError::corrupt(
+            "state",
+            0,
+            "files are missing or cut short, and the logs no longer have their changes",
+        ));
+    }
+    errors.extend(check_shards(&node.disk, identity, applied(group_zero_replica(identity.node))).err());
+    let damage = |error| {
+        let (path, detail) = match error {
+            StorageError::Corrupt { path, detail, .. } => (path, detail),
+            error => ("state".to_owned(), error.to_string()),
+        };
+        Damage { path, position: 0, bytes: 0, index: None, offset: None, detail }
+    };
+    errors.into_iter().map(damage).collect()
 }
 
 /// About how many bytes there are to check. Files that can't be read count nothing; the check

@@ -19,8 +19,9 @@ use bytes::Bytes;
 use dlog_core::error::{ErrorDetail, Outcome};
 use dlog_core::limits::{GRPC_MESSAGE_BYTES_MAX, MIB};
 use dlog_memory::{ELEMENT_BYTES, RESERVATION_BYTES_MAX, Reservation, heavy};
-use dlog_node::api::admin::defaults;
+use dlog_node::api::admin::{defaults, deletion};
 use dlog_node::api::cluster::metadata::{self, Metadata};
+use dlog_node::api::cluster::salvage;
 use dlog_node::api::diagnostics::Diagnostics;
 use dlog_node::api::groups::GroupApi;
 use dlog_node::api::queues::QueueApi;
@@ -76,7 +77,9 @@ fn method_of(head: &Parts) -> &str {
 fn only_reads(head: &Parts) -> bool {
     let method = method_of(head);
     service_of(head.uri.path()) == <ClusterServer<ClusterService> as NamedService>::NAME
-        || ["Get", "Fetch", "List", "Describe", "Audit", "WhoAmI"].iter().any(|beginning| method.starts_with(beginning))
+        || ["Get", "Fetch", "List", "Describe", "Audit", "WhoAmI", "Salvage"]
+            .iter()
+            .any(|beginning| method.starts_with(beginning))
 }
 
 impl Services {
@@ -216,6 +219,10 @@ impl Services {
             (_, "DescribeDefaults") => return self.encode(defaults::describe(self.context(), decode(message)?).await),
             (_, "AlterDefaults") => {
                 return self.encode(defaults::alter(self.context(), caller, decode(message)?).await);
+            }
+            (_, "Salvage") => return self.encode(salvage::read(self.context(), caller, decode(message)?).await),
+            (_, "DescribeDeletion") => {
+                return self.encode(deletion::describe(self.context(), caller, decode(message)?).await);
             }
             (KV, "Get") => return self.encode(kv::get(self.context(), caller, decode(message)?).await),
             (KV, "List") => return self.encode(kv::list(self.context(), caller, decode(message)?).await),

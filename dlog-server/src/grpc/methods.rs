@@ -38,6 +38,7 @@ pub(crate) fn entry(path: &str) -> Option<Entry> {
         ("dlog.v1.Members", "Heartbeat" | "FetchPositions") => Entry::Login,
         ("dlog.v1.Transactions", "Init" | "AddPositions" | "End" | "List" | "Describe" | "Abort") => Entry::Login,
         ("dlog.v1.Kv", "Get" | "List" | "AppendIf") => Entry::Login,
+        ("dlog.v1.Replicas", "Salvage" | "DescribeDeletion") => Entry::Login,
         ("dlog.v1.Defaults", "DescribeDefaults") => Entry::Role(Permission::VIEWER),
         ("dlog.v1.Defaults", "AlterDefaults") => Entry::Role(Permission::OPERATOR),
         ("dlog.v1.Copies", "Copy" | "NoteCopies" | "DescribeCopies") => Entry::Login,
@@ -79,7 +80,7 @@ pub fn service_of(path: &str) -> &str {
 }
 
 /// The names under which the services report their health.
-pub const SERVICES: [&str; 12] = [
+pub const SERVICES: [&str; 13] = [
     v1::log_server::SERVICE_NAME,
     v1::admin_server::SERVICE_NAME,
     v1::cluster_server::SERVICE_NAME,
@@ -90,6 +91,7 @@ pub const SERVICES: [&str; 12] = [
     v1::kv_server::SERVICE_NAME,
     v1::copies_server::SERVICE_NAME,
     v1::defaults_server::SERVICE_NAME,
+    v1::replicas_server::SERVICE_NAME,
     v1::queues_server::SERVICE_NAME,
     v1::security_server::SERVICE_NAME,
 ];
@@ -112,6 +114,7 @@ mod tests {
             "Kv",
             "Copies",
             "Defaults",
+            "Replicas",
             "Queues",
             "Security",
         ];

@@ -278,9 +278,15 @@ impl Connection {
             };
         }
         let (is_heavy, mut session) = (dispatch::is_heavy(&broker, &request), std::mem::take(&mut self.session));
+        let is_fetch = request.key() == ApiKey::Fetch;
         let work = async move { (dispatch::answer(&broker, &mut session, address, request).await, session) };
         let answer;
-        (answer, self.session) = heavy::run_if(is_heavy, Box::pin(work)).await;
+        (answer, self.session) = tokio::select! {
+            biased;
+            done = heavy::run_if(is_heavy, Box::pin(work)) => done,
+            // A fetch may wait for a long time, and its connection takes a descriptor.
+            () = gone(&self.stream), if is_fetch => return Err(Fault::Gone(io::ErrorKind::UnexpectedEof.into())),
+        };
         answer
     }
 }

@@ -181,6 +181,18 @@ impl ReplicaPicture {
         self.journal.clear();
     }
 
+    pub(super) fn ends(&self) -> super::LogEnds {
+        // A truncation in the journal names the index, but not the offset.
+        let base_end = if self.base_last < self.state.last.index { Offset::ZERO } else { self.base_end };
+        let log_end = self.journal.last().map_or(base_end, |frame| frame.point().next_offset);
+        super::LogEnds {
+            log_start: self.state.log_start,
+            local_start: self.state.local_start.next_offset,
+            log_end,
+            commit: self.commit,
+        }
+    }
+
     fn last_index(&self) -> LogIndex {
         self.journal.last().map_or(self.base_last, |frame| frame.point().index)
     }

@@ -431,6 +431,8 @@ impl<D: Disk> Maker<'_, D> {
         let path = self.path(ready.generation);
         self.disk.rename(&ready.path, &path).map_err(|error| StorageError::io("rename", &ready.path, error))?;
         self.disk.sync_dir(self.dir).map_err(|error| StorageError::sync(self.dir, error))?;
+        // A file is saved from another program's removal only under the name by which it was opened.
+        ready.file = self.disk.open(&path).map_err(|error| StorageError::io("open", &path, error))?;
         ready.path = path;
         Ok(ready)
     }

@@ -9,6 +9,8 @@
 //! After a crash RocksDB recovers its own log up to the first torn record, and always drops whole
 //! batches. So keys and applied index are consistent.
 
+mod checks;
+
 use super::{StateChange, StateStore, check_rises};
 use crate::error::StorageError;
 use bytes::Bytes;
@@ -40,6 +42,7 @@ const INFO_LOGS: usize = 2;
 pub struct StateDatabase {
     db: Arc<DB>,
     path: String,
+    is_read_only: bool,
 }
 
 /// The state of one log in a [`StateDatabase`].
@@ -58,6 +61,9 @@ impl StateDatabase {
     /// [`StorageError::NeedsOperator`] if another version wrote it; [`StorageError::Corrupt`];
     /// [`StorageError::Full`]; [`StorageError::Io`].
     pub fn open(path: &Path) -> Result<StateDatabase, StorageError> {
+        if checks::check_files(path)? {
+            checks::check_manifest(path)?;
+        }
         let shown = path.display().to_string();
         let mut options = Options::default();
         options.create_if_missing(true);
@@ -68,7 +74,7 @@ impl StateDatabase {
         options.set_keep_log_file_num(INFO_LOGS);
         options.set_max_open_files(OPEN_FILES_MAX);
         let db = DB::open(&options, path).map_err(|e| told("open", &shown, e))?;
-        let database = StateDatabase { db: Arc::new(db), path: shown };
+        let database = StateDatabase { db: Arc::new(db), path: shown, is_read_only: false };
         database.check_version()?;
         database.flush()?;
         Ok(database)
@@ -155,7 +161,7 @@ impl StateDatabase {
             bytes.map(u64::from_le_bytes).map_err(|_| StorageError::corrupt(&self.path, 0, "the applied index"))
         })?;
         store.applied.store(applied, Ordering::Release);
-        if applied > 0 {
+        if applied > 0 && !self.is_read_only {
             store.sync()?;
         }
         Ok(store)

@@ -5,12 +5,15 @@ mod archive;
 pub mod concurrent;
 pub(super) mod create;
 mod meter;
-mod missing;
+pub mod missing;
 pub(super) mod replicas;
 pub(super) mod restore;
 pub mod selection;
 mod topics;
 
 pub use archive::batches::{BatchWriter, Extent};
+pub use archive::gaps::Gap;
 pub use archive::new_backup::NewBackup;
+pub use archive::{TopicFile, Unconfirmed};
+pub use create::BackupArgs;
 pub use meter::Meter;

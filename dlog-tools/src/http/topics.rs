@@ -5,6 +5,7 @@ use super::query::Query;
 use super::recent::{History, LIST_SAMPLES};
 use super::response::{HttpResponse, HttpResult};
 use super::routes::Call;
+use crate::format::deletion::DeletionJson;
 use crate::format::show::tier::TierJson;
 use crate::format::show::topic::{OffsetsJson, PartitionJson, SettingsJson, TopicJson, TopicSummaryJson};
 use crate::format::units;
@@ -118,6 +119,10 @@ pub struct AlteredTopicJson<'a> {
     #[schema(nullable = false)]
     replicas: Option<u32>,
     dry_run: bool,
+    /// Only in a dry run of a change that deletes records.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false, inline)]
+    would_delete: Option<DeletionJson>,
 }
 
 /// Converts settings to text: `"7d"` and `604800000` are both valid.
@@ -220,11 +225,18 @@ pub async fn alter(mut call: Call) -> HttpResult {
     let mut wanted = settings(parsed(&mut call).await?)?;
     let number = |text: String| text.parse().map_err(|_| Problem::invalid("replicas must be a number, such as 3"));
     let replicas: Option<u32> = wanted.remove("replicas").map(number).transpose()?;
+    let would_delete = if dry_run { DeletionJson::of(&call.admin(), call.name(), &wanted).await } else { None };
     let config = match replicas {
         Some(replicas) => call.admin().change_replicas(call.name(), replicas, wanted, dry_run).await?.config,
         None => call.admin().alter_topic(call.name(), wanted, dry_run).await?,
     };
-    Ok(HttpResponse::json(&AlteredTopicJson { name: call.name(), config: SettingsJson(config), replicas, dry_run }))
+    Ok(HttpResponse::json(&AlteredTopicJson {
+        name: call.name(),
+        config: SettingsJson(config),
+        replicas,
+        dry_run,
+        would_delete,
+    }))
 }
 
 pub async fn delete(mut call: Call) -> HttpResult {

@@ -18,7 +18,8 @@ Plays a simulated cluster: production replicas and storage over simulated disks 
                  groups that change (groups), logs compacted by key (compaction), transactional producers (transactions),
                  logs tiered to an object store (tiering), keys got and swapped (tables), members of groups
                  that pause and die (members), logs copied with their offsets (mirror), links that lose large messages
-                 or one direction (half-broken), workers of a queue (queues); default: by the seed
+                 or one direction (half-broken), workers of a queue (queues), nodes lost for good (recovery);
+                 default: by the seed
   --broken NAME  do it wrong on purpose: no-sync, sync-later, votes-forgotten, uncommitted-read, retry-without-sequence,
                  and in a build with `--features mutants` every mutant that the gate names
   mutants        the mutation gate: each way to do it wrong must be found; --short: those that few seeds find;

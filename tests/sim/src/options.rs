@@ -6,6 +6,7 @@
 
 mod draws;
 mod faults;
+mod recovery;
 mod shape;
 
 pub use faults::{Fault, StoreFaults};
@@ -142,6 +143,8 @@ pub struct Options {
     pub operate_ms: u64,
     /// Whether those changes are mostly moves of replicas.
     pub moving: bool,
+    /// How often the time of faults ends with the loss of nodes, and a forced recovery.
+    pub recoveries: u8,
     /// How often group 0's state is synced, in milliseconds.
     pub state_sync_ms: u64,
     /// The store's files.
@@ -191,6 +194,7 @@ impl Options {
             tiering: None,
             full_at_bytes: None,
             overlaps: false,
+            recoveries: 0,
             operate_ms: if random.bool() { random.u64(150..=2_000) } else { 0 },
             moving: random.bool(),
             state_sync_ms: [200, 1_000, 10_000][random.usize(0..3)],
@@ -280,6 +284,7 @@ impl Options {
             Shape::Tiering => self.tier(random),
             Shape::Mirror => self.mirror(random),
             Shape::HalfBroken => self.break_by_halves(random),
+            Shape::Recovery => self.lose_nodes(random),
             Shape::Moves => self.move_replicas(random),
         }
     }

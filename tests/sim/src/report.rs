@@ -222,6 +222,12 @@ pub struct Counts {
     pub restored: u64,
     /// Disks that were emptied.
     pub wiped: u64,
+    /// Partitions that a recovery has kept, forced, and emptied.
+    pub recovered: [u64; 3],
+    /// Transactions that it has ended.
+    pub recovered_transactions: u64,
+    /// Power losses in the middle of it.
+    pub recoveries_resumed: u64,
     /// Disks of which synced bytes were changed.
     pub decayed: u64,
     /// Faults found in segments.

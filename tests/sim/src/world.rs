@@ -27,6 +27,7 @@ mod peer_check;
 mod phases;
 mod queues;
 mod reading;
+mod recovery;
 mod repairs;
 mod requests;
 mod segments;
@@ -207,6 +208,7 @@ pub struct World {
     pub(crate) cleaners: cleaners::Cleaners,
     pub(crate) tier: keepers::Tier,
     pub(crate) tables: key_clients::Tables,
+    pub(crate) recovered: Option<recovery::Recovered>,
     pub(crate) checkers: Checkers,
     pub(crate) counts: Counts,
     pub(crate) trace: Trace,
@@ -279,6 +281,7 @@ impl World {
             cleaners: cleaners::Cleaners::default(),
             tier: keepers::Tier::new(seeds.fork()),
             tables: key_clients::Tables::default(),
+            recovered: None,
             checkers: Checkers::default(),
             counts: Counts::default(),
             trace: Trace::new(options.trace, options.focus),
@@ -302,6 +305,19 @@ impl World {
     /// # Errors
     /// What broke.
     pub fn play(&mut self) -> Result<(), Failure> {
+        self.begin();
+        while self.phase != Phase::Over {
+            let Some(event) = self.schedule.take() else { return Err(Failure::liveness("nothing happens any more")) };
+            self.set_disk_clocks();
+            self.happen(event)?;
+            if self.schedule.taken() > EVENTS_MAX {
+                return Err(Failure::liveness(format!("more than {EVENTS_MAX} events")));
+            }
+        }
+        self.finish()
+    }
+
+    fn begin(&mut self) {
         for node in 0..self.nodes.len() {
             self.start_after(node, node as u64 * MILLISECOND);
         }
@@ -330,15 +346,6 @@ impl World {
         }
         self.schedule_fault();
         self.schedule.after(MILLISECOND, Event::Watch);
-        while self.phase != Phase::Over {
-            let Some(event) = self.schedule.take() else { return Err(Failure::liveness("nothing happens any more")) };
-            self.set_disk_clocks();
-            self.happen(event)?;
-            if self.schedule.taken() > EVENTS_MAX {
-                return Err(Failure::liveness(format!("more than {EVENTS_MAX} events")));
-            }
-        }
-        self.finish()
     }
 
     /// How it ended.

@@ -94,7 +94,8 @@ pub(super) fn check_dead(catalogue: &Catalogue, view: &ClusterView, node: &NodeI
         true => Ok(()),
         false => Err(refuse(format!(
             "without node {name} there is no leader for {}: records may be lost permanently if it is removed. \
-             Restart it or the other nodes that are down; or delete the topic, if you don't need its records",
+             Restart it or the other nodes that are down. If they are lost, stop all others, and run `dlog recover`; \
+             or delete the topic, if it is one of yours and you don't need its records",
             listed(without)
         ))),
     }

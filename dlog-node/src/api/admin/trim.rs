@@ -69,6 +69,10 @@ pub fn begin(
             format!("{} is a table, and its watchers would not notice a trim; delete its keys instead", table.name);
         return Err(ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Service, text));
     }
+    let catalogue = context.catalogue();
+    if let Some(topic) = catalogue.partition_of_log(replica.log).and_then(|it| catalogue.topic(it.topic)) {
+        topic.check_unprotected("it can't be trimmed").map_err(|why| super::rejection(&why))?;
+    }
     let to = to.unwrap_or_else(|| replica.progress().last_stable());
     let line =
         audit::Line::begin(caller, format!("trim {} to offset {to}", context.replicas.names.of_log(replica.log)));

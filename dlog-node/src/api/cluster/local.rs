@@ -78,6 +78,12 @@ fn nodes_of(catalogue: &Catalogue, partition: &PartitionInfo) -> Vec<String> {
 
 /// The state of a replica. If it keeps changing while transactions are open, it ends before them.
 async fn replica(handle: &ReplicaHandle, deadline: Instant) -> LocalReplica {
+    if handle.progress().is_stopped {
+        // An ordinary read gets nothing, so all its records count as unconfirmed.
+        let (log_start, local_start) = (handle.log_start().0, handle.local_start().0);
+        let (log_end, bytes) = (handle.progress().log_end.0, handle.stored_bytes());
+        return LocalReplica { log_start, local_start, end: log_start, log_end, bytes, ..LocalReplica::default() };
+    }
     let (progress, end, open_transactions) = loop {
         let _ = handle.in_segments(handle.progress().high_watermark, deadline).await;
         let progress = handle.progress();

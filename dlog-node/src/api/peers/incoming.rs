@@ -127,7 +127,7 @@ async fn carry(formed: &Formed, peer: Admitted, first: PeerBundle, (mut bundles,
     formed.hello.note_synced(peer, &first.synced);
     let hello = first.hello.unwrap_or_default();
     (formed.greet)(peer.node, &hello.peer_address);
-    let welcome = PeerNotice { hello: Some(formed.hello.own(hello.priority())), ..PeerNotice::default() };
+    let welcome = formed.hello.welcome(peer, hello.priority());
     if notices.send(&welcome).await.is_err() {
         return;
     }

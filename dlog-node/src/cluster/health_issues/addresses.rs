@@ -42,7 +42,7 @@ fn sasl_plaintext(config: &NodeConfig) -> Option<NodeTrouble> {
 }
 
 fn alone(config: &NodeConfig, catalogue: &Catalogue) -> Option<NodeTrouble> {
-    (catalogue.nodes().len() == 1 && config.single_node_rule(1).is_err()).then(|| NodeTrouble {
+    (catalogue.nodes_ever() == 1 && config.single_node_rule(1).is_err()).then(|| NodeTrouble {
         code: "single_not_allowed".into(),
         subject: config.name.clone(),
         detail: "it is the only node and refuses all records, since each would have one copy".into(),

@@ -11,7 +11,7 @@ use crate::shard::read_thread::{FetchRequest, ReadRequest};
 use crate::shard::replicas::{ReplicaProgress, Replicas};
 use dlog_consensus::{Output, Refusal, Role, Span};
 use dlog_core::transaction::AbortIndex;
-use dlog_core::{LogId, Offset, ReplicaId, limits};
+use dlog_core::{LogId, LogIndex, Offset, ReplicaId, limits};
 use dlog_shard::{CommitterMessage, ReplicatorOutput, SegmentCommand, Tail};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -151,11 +151,20 @@ impl Port {
                 let (partition, peer) = (self.name(replica), self.replicas.names.of_node(from.node()));
                 tracing::debug!(partition, peer, %refusal, "a peer's message came too early or too late");
             }
+            Output::Refused { from, refusal: Refusal::Committed(index) } => self.note_fork(replica, from, index),
             Output::Refused { from, refusal } => {
                 let (partition, peer) = (self.name(replica), self.replicas.names.of_node(from.node()));
                 tracing::warn!(partition, peer, %refusal, "rejected a message from a peer");
             }
             Output::Fatal { reason } => crate::base::fatal::fatal(&format!("{}: {reason}", self.name(replica))),
+        }
+    }
+
+    fn note_fork(&self, replica: ReplicaId, leader: ReplicaId, index: LogIndex) {
+        let handle = self.logs.get(&replica).and_then(|log| self.replicas.get(*log));
+        if handle.is_some_and(|handle| handle.fork.set((leader.node(), index)).is_ok()) {
+            let (partition, peer) = (self.name(replica), self.replicas.names.of_node(leader.node()));
+            tracing::error!(partition, peer, %index, "the history has forked: a leader lacks a committed entry");
         }
     }
 

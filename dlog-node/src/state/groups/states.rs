@@ -53,7 +53,7 @@ impl StateView for LogState {
 /// The states of the coordinators' logs on this node, by replica. Clones share them.
 #[derive(Clone)]
 pub struct States {
-    database: StateDatabase,
+    pub(crate) database: StateDatabase,
     open: Arc<Mutex<BTreeMap<ReplicaId, Arc<LogState>>>>,
 }
 

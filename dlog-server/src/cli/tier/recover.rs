@@ -10,7 +10,7 @@ use dlog_core::text::quote;
 use dlog_core::{Offset, TopicId, TopicName};
 use dlog_replication::catalogue::REPLICAS_DEFAULT;
 use dlog_store::{Credentials, Location, ObjectStore};
-use dlog_tools::cli::backup::{Extent, Meter, NewBackup, concurrent, selection};
+use dlog_tools::cli::backup::{Extent, Meter, NewBackup, TopicFile, concurrent, selection};
 use dlog_tools::cli::{Output, runtime};
 use dlog_tools::format::exit::{Exit, ExitError};
 use dlog_tools::format::show::table;
@@ -129,7 +129,15 @@ async fn write_topic(
         let named = |offsets| Missing { partition: Some((name.clone(), partition)), offsets };
         missing.extend(one.missing.into_iter().map(named));
     }
-    backup.finish_topic(&name, id, REPLICAS_DEFAULT, &partitions, ends)?;
+    backup.finish_topic(TopicFile {
+        name: name.to_string(),
+        id: id.0,
+        replicas: REPLICAS_DEFAULT,
+        log_starts: partitions.iter().map(|has| has.first_offset).collect(),
+        partitions: partitions.clone(),
+        read_to: ends,
+        ..TopicFile::default()
+    })?;
     Ok(Recovered { name, partitions })
 }
 

@@ -118,7 +118,7 @@ impl Part {
         let log = topic.and_then(|topic| log_of(broker, topic, self.asked.partition));
         self.answer = PartitionAnswer { index: self.asked.partition, ..PartitionAnswer::default() };
         (self.reader, self.follows, self.end_checked, self.leader, self.wait) = (None, true, false, None, None);
-        match log.map(|log| (log, broker.context().find_replica(log))) {
+        match log.map(|log| (log, broker.context().replica(log).ok())) {
             Ok((_, Some(replica))) => self.reader = Some((PartitionReader::new(&replica, isolation), replica.watch())),
             Ok((log, None)) => {
                 self.refuse(ResponseError::NotLeaderOrFollower);

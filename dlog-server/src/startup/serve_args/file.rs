@@ -21,7 +21,13 @@ impl Sources {
         let text = format!("{error:#}");
         // Whole words, because one flag may begin with another.
         let ends_word = |c: char| !c.is_ascii_alphanumeric() && c != '-';
+        let mut is_in_command = false;
         let rename = |piece: &str| {
+            // A command that the message advises must stay as it is typed.
+            if is_in_command || piece == "dlog " {
+                is_in_command = !piece.ends_with(['`', '\n', ';', ',', ')']);
+                return piece.to_owned();
+            }
             let word = piece.trim_end_matches(ends_word);
             let place = word.strip_prefix("--").and_then(|flag| self.0.get(&flag.replace('-', "_")));
             place.map_or_else(|| piece.to_owned(), |place| piece.replacen(word, place, 1))

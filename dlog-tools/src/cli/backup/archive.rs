@@ -108,6 +108,15 @@ pub struct TopicFile {
     /// The other records that survivors couldn't give, and that no later run has added.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gaps: Vec<Gap>,
+    /// The partitions whose files end with records that weren't known to be committed.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub unconfirmed: BTreeMap<u32, Unconfirmed>,
+}
+
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Unconfirmed {
+    pub node: String,
+    pub from: u64,
 }
 
 /// A transaction whose records a partition's file lacks.
@@ -445,6 +454,7 @@ mod tests {
             open_transactions: vec![PassedTransaction { partition: 0, producer_id: 1, from: 4 }],
             survivors: ["n1".to_owned()].into(),
             gaps: vec![Gap { partition: 0, why: Why::InStore, offsets: Some(0..3) }],
+            unconfirmed: [(0, Unconfirmed { node: "n1".into(), from: 4 })].into(),
         };
         archive.write_topic(&topic).expect("written");
         assert_eq!(archive.topic("t").expect("readable"), Some(topic));

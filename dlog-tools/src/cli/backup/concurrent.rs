@@ -19,7 +19,7 @@ pub async fn run<T: Send + 'static>(
     up_to(AT_ONCE, jobs).await
 }
 
-/// As [`run`], with one job for each topic. The jobs copy records only through [`partitions`].
+/// As [`run`], with one job for each topic or group. They copy records only through [`partitions`].
 pub(super) async fn topics<T: Send + 'static>(
     jobs: Vec<impl Future<Output = anyhow::Result<T>> + Send + 'static>,
 ) -> anyhow::Result<Vec<T>> {

@@ -10,6 +10,7 @@ mod source;
 mod survivor;
 mod topic;
 mod transactions;
+mod unconfirmed;
 
 use super::archive::{Archive, TopicFile};
 use super::meter::Meter;
@@ -31,10 +32,10 @@ use topic::{TopicBackup, TopicResult};
 pub struct BackupArgs {
     /// Backup directory; created if it doesn't exist. If it already holds a backup of this cluster,
     /// only new records are added
-    dir: PathBuf,
+    pub dir: PathBuf,
     /// Back up only this topic; can be repeated [default: all topics]
     #[arg(long, value_name = "NAME")]
-    topic: Vec<TopicName>,
+    pub topic: Vec<TopicName>,
     /// Save what this node has, without needing a leader: for a cluster that has lost its majority
     #[arg(long, value_name = "NAME")]
     node: Option<String>,
@@ -42,10 +43,18 @@ pub struct BackupArgs {
     /// lost too
     #[arg(long, requires = "node")]
     without_store: bool,
+    /// With --node, also save the last records, which it doesn't know to be committed. Save all
+    /// survivors without this first
+    #[arg(long, requires = "node")]
+    with_unconfirmed: bool,
+    /// Save the intact records in the data directory of a node that doesn't start; needs no cluster.
+    /// Can be repeated, so that directories fill each other's gaps
+    #[arg(long, value_name = "DIR", conflicts_with = "node")]
+    pub data_dir: Vec<PathBuf>,
     #[command(flatten)]
     client: ClientArgs,
     #[command(flatten)]
-    output: Output,
+    pub output: Output,
 }
 
 struct Backup {
@@ -98,6 +107,9 @@ impl Backup {
             let failed = selection::list(&results.failed);
             let error = anyhow!("topics that aren't backed up: {failed}; run the same command again to retry");
             return Err(if results.lacks_leader { self.with_way_out(error).await } else { error });
+        }
+        if self.args.node.is_none() && !results.missing.is_empty() {
+            return Err(self.with_way_out(anyhow!("the records are saved, but not the groups")).await);
         }
         ensure!(
             !results.missing.iter().any(Missing::is_failure),
@@ -225,6 +237,8 @@ impl Backup {
         let new: u64 = done.iter().map(|one| one.new).sum();
         if let Some(node) = &self.args.node {
             missing::print(missing, node);
+        } else {
+            super::missing::warn(missing);
         }
         if self.args.output.is_json() {
             let mut report = json!({
@@ -234,6 +248,8 @@ impl Backup {
             });
             if let Some(node) = &self.args.node {
                 report["node"] = json!(node);
+            }
+            if self.args.node.is_some() || !missing.is_empty() {
                 report["may_be_missing"] = json!(missing);
             }
             return out::json(&report);
@@ -241,6 +257,7 @@ impl Backup {
         let records: u64 = done.iter().map(|one| one.topic.records()).sum();
         let bytes = units::show_bytes(done.iter().map(|one| one.topic.bytes()).sum());
         let end = match &self.args.node {
+            Some(node) if self.args.with_unconfirmed => format!("the last record that {node} has"),
             Some(node) => format!("the last commit that {node} knows of"),
             None => "the end it had when the copy of its topic began".to_owned(),
         };

@@ -3,7 +3,8 @@
 use super::{replicas, setting, settings, tables};
 use crate::cli::each::each;
 use crate::cli::queue_losses;
-use crate::cli::{ClientArgs, similar};
+use crate::cli::{ClientArgs, confirm, similar};
+use crate::format::deletion::DeletionJson;
 use crate::format::exit::Exit;
 use crate::format::{out, show};
 use anyhow::Context;
@@ -20,7 +21,7 @@ pub struct AlterArgs {
     /// Topic setting to change; can be repeated. An empty value (KEY=) restores the default. Keys:
     /// retention.bytes, retention.ms (counted from when a record was appended), retention.discard,
     /// segment.bytes, segment.ms, max.batch.bytes, timestamp.type, cleanup.policy, kv.partitioner,
-    /// and all topic settings of Kafka
+    /// protected, and all topic settings of Kafka
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
     #[arg(required_unless_present_any = ["partitions", "replicas"])]
     config: Vec<(String, String)>,
@@ -37,6 +38,9 @@ pub struct AlterArgs {
     /// Show what would change, without changing anything
     #[arg(long)]
     dry_run: bool,
+    /// Don't ask before a change that deletes records
+    #[arg(long, short)]
+    yes: bool,
     /// Wait until every partition has the new number of replicas, for at most --timeout (10m by
     /// default)
     #[arg(long, requires = "replicas")]
@@ -96,6 +100,19 @@ async fn alter_one(
     let before = similar::explain(&admin, name, before).await.with_context(cannot)?;
     tables::warn_of_conversion(client, &before, &config).await;
     let asked = config.clone();
+    if let Some(deletion) = DeletionJson::of(&admin, name, &config).await {
+        // A change that the cluster refuses deletes nothing.
+        let after = match args.replicas {
+            Some(count) => admin.change_replicas(name, count, config.clone(), true).await.map(|plan| plan.config),
+            None => admin.alter_topic(name, config.clone(), true).await,
+        };
+        let after = after.with_context(cannot)?;
+        out::note(deletion.warning(name));
+        // Scripts that were written for earlier versions have no --yes.
+        if !dry_run && !args.yes && confirm::has_terminal() {
+            confirm::agreed(&format!("Set {}?", changes(&before.config, &after).join(", "))).await?;
+        }
+    }
     let after = match args.replicas {
         Some(count) => {
             let plan = admin.change_replicas(name, count, config, dry_run).await.with_context(cannot)?;

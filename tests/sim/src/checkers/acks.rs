@@ -58,9 +58,18 @@ pub struct Acks {
     passed: Vec<Range<Offset>>,
     /// The producers in order of which something may have been passed over.
     leapt: BTreeSet<usize>,
+    /// The batches from before a recovery. The committed log says which of them must stay.
+    earlier: BTreeSet<u64>,
 }
 
 impl Acks {
+    /// New batches must come after all offsets that were acked, or committed up to `end`.
+    #[must_use]
+    pub fn after_recovery(self, end: Offset) -> Acks {
+        let earlier = self.batches.into_keys().chain(self.earlier).collect();
+        Acks { acked_end: self.acked_end.max(end), earlier, ..Acks::default() }
+    }
+
     /// A batch is sent for the first time.
     pub fn sent(&mut self, key: u64, batch: SentBatch) {
         let before = self.batches.insert(key, Fate { batch, acked: None, stands: None, rejected: false });
@@ -124,6 +133,9 @@ impl Acks {
     /// If nobody sent it, it stands elsewhere too, was acked elsewhere, or is out of its producer's
     /// order.
     pub fn committed(&mut self, key: u64, base: Offset, records: u32) -> Result<(), String> {
+        if self.earlier.contains(&key) {
+            return Ok(());
+        }
         let passed = self.is_passed(base);
         let fate = self.batches.get_mut(&key).ok_or_else(|| format!("nobody sent the batch at offset {base}"))?;
         let batch = fate.batch;

@@ -41,6 +41,12 @@ impl Catalogues {
         Ok(())
     }
 
+    /// A recovery may lose changes, but must give no index and no id again.
+    #[must_use]
+    pub fn after_recovery(self) -> Catalogues {
+        Catalogues { created: BTreeSet::new(), deleted: BTreeSet::new(), ..self }
+    }
+
     /// Somebody asks for a topic's deletion.
     pub fn unwanted(&mut self, topic: TopicId) {
         self.unwanted.insert(topic);

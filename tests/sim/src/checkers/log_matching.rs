@@ -22,10 +22,11 @@ struct Committed {
 
 /// The log of one partition as far as any replica has committed it.
 ///
-/// Invariants: indexes are contiguous from 1, offsets from 0; terms don't go back. `unseen` are
+/// Invariants: indexes are contiguous after `base`, offsets from 0; terms don't go back. `unseen` are
 /// indexes of `frames`.
 #[derive(Debug, Default)]
 pub struct CommittedLog {
+    base: LogIndex,
     frames: Vec<Committed>,
     /// Frames that retention dropped before anyone looked: only where they end is known.
     unseen: BTreeSet<LogIndex>,
@@ -43,6 +44,32 @@ pub enum Seen {
 }
 
 impl CommittedLog {
+    /// A log that begins with a snapshot at this index.
+    pub fn after(base: LogIndex) -> CommittedLog {
+        CommittedLog { base, ..CommittedLog::default() }
+    }
+
+    fn position(&self, index: LogIndex) -> usize {
+        (index.0 - self.base.0 - 1) as usize
+    }
+
+    /// The term of a frame that was seen.
+    pub fn term_at(&self, index: LogIndex) -> Option<Term> {
+        self.frames.get(self.position(index)).filter(|_| !self.unseen.contains(&index)).map(|frame| frame.term)
+    }
+
+    /// Whether a frame of this term was seen.
+    pub fn has_term(&self, term: Term) -> bool {
+        self.frames.iter().any(|frame| frame.term == term)
+    }
+
+    /// Excuses the loss of all later frames.
+    pub fn keep_up_to(&mut self, last: LogIndex) {
+        self.frames.truncate(self.position(last.next()));
+        self.unseen.retain(|index| *index <= last);
+        self.opened.clear();
+    }
+
     /// A replica has this frame at or below its commit index.
     ///
     /// # Errors
@@ -57,21 +84,22 @@ impl CommittedLog {
             crc: frame.crc,
         };
         let index = frame.index;
-        let known = index.0 as usize <= self.frames.len() && !self.unseen.contains(&index);
+        let known = index <= self.last() && !self.unseen.contains(&index);
         if !known && frame.kind == FrameKind::NoOp && !self.opened.insert(frame.term) {
             // The raft crate puts one in the place of a change that it doesn't take, and says
             // nothing.
             return Err(format!("frame {index} is a second empty one of term {}", frame.term));
         }
         if self.unseen.remove(&index) {
-            self.frames[index.0 as usize - 1] = now;
+            let at = self.position(index);
+            self.frames[at] = now;
             return Ok(Seen::New);
         }
-        if let Some(known) = self.frames.get(index.0 as usize - 1) {
+        if let Some(known) = self.frames.get(self.position(index)) {
             let text = || format!("frame {index} was committed as {known:?}, and here it is {now:?}");
             return if *known == now { Ok(Seen::Known) } else { Err(text()) };
         }
-        if index.0 as usize != self.frames.len() + 1 {
+        if index != self.last().next() {
             return Err(format!("frame {index} is committed, but only {} before it were seen", self.frames.len()));
         }
         if frame.base_offset != self.end() {
@@ -118,12 +146,12 @@ impl CommittedLog {
 
     /// The last index.
     pub fn last(&self) -> LogIndex {
-        LogIndex(self.frames.len() as u64)
+        LogIndex(self.base.0 + self.frames.len() as u64)
     }
 
     /// Whether retention has dropped some of these offsets before anyone looked at them.
     pub fn has_passed_over(&self, offsets: Range<Offset>) -> bool {
-        let mut unseen = self.unseen.iter().map(|index| self.frames[index.0 as usize - 1]);
+        let mut unseen = self.unseen.iter().map(|index| self.frames[self.position(*index)]);
         unseen.any(|frame| frame.base_offset < offsets.end && offsets.start < frame.next_offset)
     }
 

@@ -65,6 +65,11 @@ pub struct Operators {
 }
 
 impl Operators {
+    /// Nobody waits for an answer any more.
+    pub fn give_up_all(&mut self) {
+        self.pending.clear();
+    }
+
     /// A new command, first for this node. Gives its number.
     pub fn make(&mut self, body: CommandBody, purpose: Purpose, node: usize, since: u64) -> u64 {
         self.made += 1;

@@ -24,7 +24,7 @@ pub fn bound(broken: Broken) -> Option<(Place, u64)> {
 fn bound_of_mutant(mutant: Mutant) -> (Place, u64) {
     let [mixed, splits, bad_disks, asked, moves, groups] =
         [Shape::Mixed, Shape::Splits, Shape::BadDisks, Shape::Asked, Shape::Moves, Shape::Groups].map(Place::Cluster);
-    let tiering = Place::Cluster(Shape::Tiering);
+    let [tiering, recovery] = [Shape::Tiering, Shape::Recovery].map(Place::Cluster);
     match mutant {
         Mutant::AnswerBeforeSync | Mutant::VoteBeforeSync | Mutant::MustSyncIgnored => (mixed, 60),
         Mutant::OwnCopyBeforeSync => (bad_disks, 60),
@@ -84,6 +84,8 @@ fn bound_of_mutant(mutant: Mutant) -> (Place, u64) {
         Mutant::EqualBytesSkipped => (bad_disks, 150),
         Mutant::UnprovedGroupDropped => (mixed, 20),
         Mutant::RecycledTooSoon | Mutant::BadGroupDropped => (Place::Decay, 400),
+        Mutant::RecoveryWithoutGap | Mutant::RecoveryWithoutJump | Mutant::RecoveryWithoutMarkers => (recovery, 60),
+        Mutant::RecoveryDropsTail | Mutant::RecoveryKeepsRival => (recovery, 300),
         Mutant::NoSeal => (Place::Decay, 600),
     }
 }

@@ -39,11 +39,13 @@ pub enum Shape {
     Mirror,
     /// Links lose large messages or one direction, and the last such fault stays for long.
     HalfBroken,
+    /// Any nodes but one are lost for good. The others are recovered by force, and new ones join.
+    Recovery,
 }
 
 impl Shape {
     /// All of them.
-    pub const ALL: [Shape; 17] = [
+    pub const ALL: [Shape; 18] = [
         Shape::Mixed,
         Shape::PowerLoss,
         Shape::Splits,
@@ -61,6 +63,7 @@ impl Shape {
         Shape::Mirror,
         Shape::HalfBroken,
         Shape::Queues,
+        Shape::Recovery,
     ];
 
     /// The name on the command line.
@@ -83,6 +86,7 @@ impl Shape {
             Shape::Tiering => "tiering",
             Shape::Tables => "tables",
             Shape::HalfBroken => "half-broken",
+            Shape::Recovery => "recovery",
         }
     }
 

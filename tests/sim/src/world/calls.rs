@@ -67,7 +67,7 @@ impl World {
                 self.send_check(replica, Purpose::GroupCheck(id), check, Target::Group(group));
             }
             Message::Marker { id, marker, target } => {
-                if !self.is_lost(node_of(replica)) {
+                if !self.is_lost(node_of(replica)) && self.recovered.is_none() {
                     self.checkers.transactions.marker_sent(&id, &marker).map_err(Failure::correctness)?;
                 }
                 let purpose = Purpose::Marker { id, marker, target: target.clone() };

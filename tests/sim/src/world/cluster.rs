@@ -32,7 +32,7 @@ const REPLICAS_MAX: usize = 5;
 impl World {
     /// The nodes as they bootstrap.
     pub(crate) fn bootstrap_set(&self) -> BootstrapSet {
-        let members = (0..self.nodes.len()).map(|node| (name_of(node), directory_of(node)));
+        let members = (0..self.founders()).map(|node| (name_of(node), directory_of(node)));
         BootstrapSet::new(members).expect("names and directories of the simulated nodes are distinct")
     }
 
@@ -115,7 +115,7 @@ impl World {
     pub(crate) fn introduce(&mut self, node: usize) {
         let life = self.nodes[node].life;
         let founded = self.nodes[node].process.as_ref().is_some_and(|process| process.catalogue.cluster().is_some());
-        if founded {
+        if founded || self.recovered.is_some() {
             self.register(node, life);
         } else {
             let body = CommandBody::FoundCluster(self.bootstrap_set().found_command());
@@ -175,7 +175,7 @@ impl World {
     }
 
     /// The producers of a new topic ask for their ids.
-    fn allocate(&mut self, topic: TopicId) {
+    pub(super) fn allocate(&mut self, topic: TopicId) {
         if !self.served.insert(topic) {
             return;
         }

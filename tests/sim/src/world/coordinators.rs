@@ -121,7 +121,10 @@ impl World {
 
     /// A new leader finishes the transactions of the old one, and waits for no request.
     pub(crate) fn resume_transactions(&mut self, replica: ReplicaId) {
-        let log = self.directory.log_of(replica).filter(|log| self.transactions.logs.contains(log));
+        let log = self
+            .directory
+            .log_of(replica)
+            .filter(|log| self.transactions.logs.contains(log) || self.recovered.is_some());
         if let (Some(log), Some(process)) = (log, &mut self.nodes[node_of(replica)].process) {
             process.coordinators.tasks.entry(replica).or_insert_with(|| Task::new(log, self.options.shape));
         }

@@ -27,6 +27,12 @@ impl Directory {
         Directory { group_zero, placed, ..Directory::default() }
     }
 
+    /// Takes over the ids that were given before a recovery.
+    pub fn remember(&mut self, before: Directory) {
+        self.placed.extend(before.placed);
+        self.logs = before.logs;
+    }
+
     /// A node has this catalogue. Whether it is the newest so far.
     ///
     /// # Errors

@@ -44,6 +44,10 @@ impl World {
             self.schedule.after(LOOK, Event::ReadEnd { node, life, log, known });
             return Ok(());
         }
+        if self.recovered.is_some() {
+            // The checkers no longer know what was compacted or tiered.
+            return Ok(());
+        }
         let from = Offset(self.client_random.u64(log_start.0..known.0));
         let mut at = from;
         let text = |what: String| Failure::correctness(format!("a reader of replica {replica}: {what}")).about(log);

@@ -37,7 +37,11 @@ impl World {
         if self.phase != Phase::Safety {
             self.give_up_hopeless();
         }
+        self.regrow();
         match self.phase {
+            Phase::Safety if since >= self.options.safety_ms * MILLISECOND && self.options.recoveries > 0 => {
+                self.recover()?
+            }
             Phase::Safety if since >= self.options.safety_ms * MILLISECOND => {
                 let core = self.options.core_first;
                 self.heal(if core { Phase::Core } else { Phase::Healed });
@@ -178,6 +182,7 @@ impl World {
             && answered
             && self.running_instances().next().is_none()
             && settled
+            && self.has_regrown()
             && (0..self.nodes.len()).all(|node| !self.owes_checkpoint(node))
             && self.is_catalogue_equal()
             && logs.iter().all(|log| self.tier_backlog(*log).is_none())
@@ -369,7 +374,7 @@ impl World {
                 if !report.damage.is_empty() {
                     return Err(Failure::correctness(format!("node {node} is damaged: {:?}", report.damage)));
                 }
-                if self.options.retention_ms == 0 && !log.has_state() {
+                if self.options.retention_ms == 0 && !log.has_state() && self.recovered.is_none() {
                     digests.push((report.high_watermark, report.digest_hex()));
                 }
             }
@@ -414,7 +419,8 @@ impl World {
             let last = self.checkers.of(log).log.last();
             let mut at = replica.local_start.index;
             let checks = self.checkers.of(log);
-            let is_elsewhere = checks.compaction.replaces(at) || at <= checks.tier.floor.index;
+            let is_elsewhere =
+                self.recovered.is_some() || checks.compaction.replaces(at) || at <= checks.tier.floor.index;
             let lacks_records = replica.local_start.next_offset > log_start && !is_elsewhere;
             if *log_starts.entry(log).or_insert(log_start) != log_start || lacks_records {
                 return Err(fail(format!("log {log} starts at {log_start}, locally at {:?}", replica.local_start)));

@@ -222,3 +222,16 @@ fn a_cluster_heals_on_a_disk_that_its_load_exceeds() {
         true
     });
 }
+
+#[test]
+fn a_forced_recovery_keeps_what_has_survived_and_gives_no_offset_twice() {
+    let reports = run_all(Shape::Recovery, 50, 5_000);
+    let happened = [
+        ("kept logs", sum(&reports, |c| c.recovered[0])),
+        ("forced logs", sum(&reports, |c| c.recovered[1])),
+        ("emptied logs", sum(&reports, |c| c.recovered[2])),
+        ("ended transactions", sum(&reports, |c| c.recovered_transactions)),
+        ("interrupted recoveries", sum(&reports, |c| c.recoveries_resumed)),
+    ];
+    assert_happened("recovery", &reports, &happened);
+}

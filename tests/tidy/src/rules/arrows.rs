@@ -19,6 +19,7 @@ const CONSENSUS: &str = "dlog-consensus";
 const SHARD: &str = "dlog-shard";
 const GROUPS: &str = "dlog-groups";
 const TIER: &str = "dlog-tier";
+const RECOVERY: &str = "dlog-recovery";
 const SCHEMA: &str = "dlog-schema";
 const STORE: &str = "dlog-store";
 const PROTOCOL: &str = "dlog-protocol";
@@ -38,6 +39,7 @@ const PLACES: &[Place] = &[
     Place { name: SHARD, uses: &[CORE, STORAGE, CONSENSUS], runtime: false },
     Place { name: GROUPS, uses: &[CORE], runtime: false },
     Place { name: TIER, uses: &[CORE, STORAGE], runtime: false },
+    Place { name: RECOVERY, uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, SHARD, GROUPS], runtime: false },
     Place { name: SCHEMA, uses: &[CORE], runtime: false },
     Place { name: PROTOCOL, uses: &[CORE], runtime: true },
     Place { name: STORE, uses: &[CORE, TIER, PROTOCOL], runtime: true },
@@ -45,18 +47,32 @@ const PLACES: &[Place] = &[
     Place { name: MEMORY, uses: &[CORE], runtime: true },
     Place {
         name: NODE,
-        uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, SHARD, GROUPS, TIER, STORE, PROTOCOL, MEMORY],
+        uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, SHARD, GROUPS, TIER, RECOVERY, STORE, PROTOCOL, MEMORY],
         runtime: true,
     },
     Place { name: TOOLS, uses: &[CORE, REPLICATION, SCHEMA, PROTOCOL, CLIENT, MEMORY], runtime: true },
     Place {
         name: SERVER,
-        uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, GROUPS, TIER, STORE, PROTOCOL, CLIENT, MEMORY, NODE, TOOLS],
+        uses: &[
+            CORE,
+            STORAGE,
+            REPLICATION,
+            CONSENSUS,
+            GROUPS,
+            TIER,
+            RECOVERY,
+            STORE,
+            PROTOCOL,
+            CLIENT,
+            MEMORY,
+            NODE,
+            TOOLS,
+        ],
         runtime: true,
     },
     Place {
         name: "dlog-sim",
-        uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, SHARD, GROUPS, TIER, CLIENT],
+        uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, SHARD, GROUPS, TIER, RECOVERY, CLIENT],
         runtime: false,
     },
     Place { name: SQL, uses: &[CORE, SCHEMA, STORE, PROTOCOL, CLIENT, TOOLS], runtime: true },

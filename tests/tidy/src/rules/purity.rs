@@ -72,7 +72,7 @@ const BANS: &[Ban] = &[
         why: "dlog-storage is synchronous and has no threads of its own",
     },
     Ban {
-        crates: &["dlog-shard"],
+        crates: &["dlog-shard", "dlog-recovery"],
         words: &[
             "tokio::",
             "std::fs",

@@ -1,5 +1,6 @@
 //! [`Gap`]: what a backup remembers of the records that survivors couldn't give.
 
+use super::batches::Extent;
 use super::{Archive, TopicFile};
 use crate::cli::backup::missing::{Missing, Why};
 use crate::cli::backup::selection;
@@ -12,20 +13,31 @@ use std::ops::Range;
 pub struct Gap {
     pub partition: u32,
     pub why: Why,
-    /// `None` for all that follows the file's end, if no survivor held the partition.
+    /// `None` for all that follows the file's end, if the log's end is unknown.
     pub offsets: Option<Range<u64>>,
 }
 
 impl Gap {
-    fn detail(&self, topic: &TopicFile) -> String {
+    /// Describes it, given what the partition's file has.
+    pub fn detail(&self, has: Option<&Extent>) -> String {
         let Some(Range { start, end }) = &self.offsets else {
-            let saved = match topic.partitions.get(self.partition as usize).filter(|has| has.records > 0) {
+            let saved = match has.filter(|has| has.records > 0) {
                 Some(has) => format!("its records from offset {} on", has.next_offset),
                 None => "all its records".to_owned(),
             };
+            if self.why == Why::Unreadable {
+                return format!(
+                    "its end is unknown, because a journal or its checkpoints are damaged; the backup may lack {saved}"
+                );
+            }
             return format!("no survivor that was saved has a replica, so the backup lacks {saved}");
         };
         let cause = match self.why {
+            Why::OpenTransaction => {
+                return format!(
+                    "between offsets {start} and {end}, the backup lacks transactions whose end is unknown"
+                );
+            }
             Why::InStore => "they were only in the object store",
             Why::Unconfirmed => "no survivor knew that they were committed",
             _ => "they couldn't be read",
@@ -54,9 +66,14 @@ impl Archive {
     }
 }
 
-fn of_topic(topic: &TopicFile) -> Vec<Missing> {
+pub(super) fn of_topic(topic: &TopicFile) -> Vec<Missing> {
     let missing = |partition: u32, why, detail| Missing { subject: format!("{}/{partition}", topic.name), why, detail };
-    let mut all = Vec::from_iter(topic.gaps.iter().map(|gap| missing(gap.partition, gap.why, gap.detail(topic))));
+    let mut all = Vec::from_iter(
+        topic
+            .gaps
+            .iter()
+            .map(|gap| missing(gap.partition, gap.why, gap.detail(topic.partitions.get(gap.partition as usize)))),
+    );
     let mut first_open = BTreeMap::<u32, u64>::new();
     for open in &topic.open_transactions {
         let from = first_open.entry(open.partition).or_insert(open.from);

@@ -1,8 +1,9 @@
 //! `groups.json`: the committed offsets of consumer groups, and the topics and settings of queues.
 
 use super::{Archive, BadFile, TopicFile, read_json, write_json};
+use crate::cli::backup::concurrent;
 use anyhow::Context;
-use dlog_client::{Client, ErrorCode, v1};
+use dlog_client::{Admin, Client, ErrorCode, v1};
 use dlog_core::text::escape;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -63,40 +64,42 @@ pub async fn of_cluster(client: &Client) -> anyhow::Result<Vec<GroupFile>> {
         Err(error) if error.code() == ErrorCode::Unsupported => Vec::new(),
         listed => listed.context("can't list the consumer groups")?,
     };
-    let mut groups = Vec::new();
-    for v1::GroupSummary { group, kind, .. } in listed {
-        let queue = match (kind == dlog_core::queue::KIND).then(|| admin.queue_definition(&group)) {
-            None => None,
-            Some(definition) => match definition.await {
-                Err(error)
-                    if matches!(
-                        error.code(),
-                        ErrorCode::UnknownGroup | ErrorCode::GroupInUse | ErrorCode::Unsupported
-                    ) =>
-                {
-                    None
-                }
-                definition => Some(definition.with_context(|| format!("can't read queue {}", escape(&group)))?.into()),
-            },
-        };
-        let described = match admin.describe_group(&group).await {
-            Err(error) if error.code() == ErrorCode::UnknownGroup => continue,
-            described => {
-                described.with_context(|| format!("can't read the committed offsets of group {}", escape(&group)))?
+    let jobs = Vec::from_iter(listed.into_iter().map(|group| of_group(client.admin(), group)));
+    Ok(concurrent::topics(jobs).await?.into_iter().flatten().collect())
+}
+
+/// `None` if the group was deleted meanwhile.
+async fn of_group(
+    admin: Admin,
+    v1::GroupSummary { group, kind, .. }: v1::GroupSummary,
+) -> anyhow::Result<Option<GroupFile>> {
+    let queue = match (kind == dlog_core::queue::KIND).then(|| admin.queue_definition(&group)) {
+        None => None,
+        Some(definition) => match definition.await {
+            Err(error)
+                if matches!(error.code(), ErrorCode::UnknownGroup | ErrorCode::GroupInUse | ErrorCode::Unsupported) =>
+            {
+                None
             }
-        };
-        let positions = described.positions.into_iter().filter_map(|lag| Some((lag.position?, lag.committed_ms)));
-        let positions = positions.map(|(at, committed_ms)| CommittedOffset {
-            topic: at.topic,
-            topic_id: None,
-            partition: at.partition,
-            offset: at.offset,
-            metadata: at.metadata,
-            committed_ms: Some(committed_ms),
-        });
-        groups.push(GroupFile { group, positions: positions.collect(), queue });
-    }
-    Ok(groups)
+            definition => Some(definition.with_context(|| format!("can't read queue {}", escape(&group)))?.into()),
+        },
+    };
+    let described = match admin.describe_group(&group).await {
+        Err(error) if error.code() == ErrorCode::UnknownGroup => return Ok(None),
+        described => {
+            described.with_context(|| format!("can't read the committed offsets of group {}", escape(&group)))?
+        }
+    };
+    let positions = described.positions.into_iter().filter_map(|lag| Some((lag.position?, lag.committed_ms)));
+    let positions = positions.map(|(at, committed_ms)| CommittedOffset {
+        topic: at.topic,
+        topic_id: None,
+        partition: at.partition,
+        offset: at.offset,
+        metadata: at.metadata,
+        committed_ms: Some(committed_ms),
+    });
+    Ok(Some(GroupFile { group, positions: positions.collect(), queue }))
 }
 
 impl Archive {

@@ -2,13 +2,13 @@
 
 use super::batches::{BatchWriter, Extent};
 use super::{Archive, TopicFile, first_file, private_dir};
+use crate::cli::backup::missing::Missing;
 use anyhow::bail;
-use dlog_core::{TopicId, TopicName};
+use dlog_core::TopicName;
 use jiff::Timestamp;
-use std::collections::BTreeMap;
 use std::path::Path;
 
-/// A backup of topics with default settings, without users and committed offsets. A restore
+/// A backup of topics without users and committed offsets. A restore
 /// reports the topics that weren't finished.
 #[derive(Debug)]
 pub struct NewBackup(Archive);
@@ -38,30 +38,15 @@ impl NewBackup {
         BatchWriter::open(&self.0.partition_path(topic.as_str(), partition), Extent::empty(partition))
     }
 
-    /// Adds a topic, given what the synced files of all its partitions have, and where their logs ended.
+    /// Adds a topic whose files are synced. Returns what it lacks.
     ///
     /// # Errors
     /// If it can't be written.
-    pub fn finish_topic(
-        &mut self,
-        name: &TopicName,
-        id: TopicId,
-        replicas: u32,
-        partitions: &[Extent],
-        mut read_to: BTreeMap<u32, u64>,
-    ) -> anyhow::Result<()> {
-        read_to.retain(|partition, end| *end > partitions[*partition as usize].next_offset);
-        let topic = TopicFile {
-            name: name.to_string(),
-            id: id.0,
-            replicas,
-            backed_up_at: Some(Timestamp::now().to_string()),
-            partitions: partitions.to_vec(),
-            log_starts: partitions.iter().map(|has| has.first_offset).collect(),
-            read_to,
-            ..TopicFile::default()
-        };
+    pub fn finish_topic(&mut self, mut topic: TopicFile) -> anyhow::Result<Vec<Missing>> {
+        topic.read_to.retain(|partition, end| *end > topic.partitions[*partition as usize].next_offset);
+        topic.backed_up_at = Some(Timestamp::now().to_string());
         self.0.write_topic(&topic)?;
-        self.0.finish(&[&topic], &[])
+        self.0.finish(&[&topic], &[])?;
+        Ok(super::gaps::of_topic(&topic))
     }
 }

@@ -10,7 +10,10 @@ use crate::cli::backup::missing::{Missing, Why};
 use crate::cli::backup::replicas::Replicas;
 use anyhow::{Context, bail, ensure};
 use dlog_client::{CheckedBatches, Error, ErrorCode, Stage};
-use dlog_core::{Offset, batch_cut};
+use dlog_core::{BatchHeader, Offset, batch_cut};
+use dlog_protocol::TopicRef;
+use dlog_protocol::v1::SalvageRequest;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
@@ -59,8 +62,8 @@ impl PartitionBackup {
     pub async fn run(mut self) -> anyhow::Result<PartitionResult> {
         let mut file = tokio::task::block_in_place(|| BatchWriter::open(&self.path, self.known))?;
         self.meter.add(file.has.bytes);
-        let before = file.has.next_offset;
-        let (mut missing, mut missed) = (self.origin.missing(file.has), 0);
+        let (had, before) = (file.has, file.has.next_offset);
+        let (mut missing, mut missed) = (Vec::new(), 0);
         let (mut skipped, mut end) = (Vec::new(), None);
         while end.is_none()
             && self.has_news(file.has)?
@@ -76,6 +79,10 @@ impl PartitionBackup {
                 end = Some(self.position);
             }
         }
+        if end.is_none() {
+            missing.extend(self.salvage(&mut file, &mut skipped).await?);
+        }
+        missing.splice(..0, self.origin.missing(had));
         if file.has != self.known {
             tokio::task::block_in_place(|| file.sync())?;
         }
@@ -96,11 +103,57 @@ impl PartitionBackup {
         })
     }
 
+    /// Adds the records of a survivor that an ordinary read doesn't give: all of a replica that can't
+    /// start, and perhaps the unconfirmed ones.
+    async fn salvage(&mut self, file: &mut BatchWriter, skipped: &mut Vec<Range<u64>>) -> anyhow::Result<Vec<Missing>> {
+        let Some(held) = &self.origin.held else { return Ok(Vec::new()) };
+        let (survivor, partition, mut missing) = (Arc::clone(&held.survivor), self.known.partition, Vec::new());
+        let mut request = SalvageRequest {
+            topic: Some((&TopicRef::Id(self.origin.replicas.id)).into()),
+            partition,
+            from: self.origin.end().max(self.origin.start()).max(file.has.next_offset),
+            log_end: held.local.replica.as_ref().map_or(0, |replica| replica.log_end),
+            with_unconfirmed: held.with_unconfirmed,
+        };
+        while request.from < request.log_end {
+            let part = survivor.salvage(request.clone()).await?;
+            let offsets = request.from..part.next;
+            if offsets.is_empty() {
+                break;
+            } else if part.is_unreadable {
+                skipped.push(offsets.clone());
+                missing.push(
+                    self.skip(Damage { offsets, cause: "they aren't intact on the node's disk".to_owned() }).await?,
+                );
+            } else if part.has_undecided {
+                let gap = Gap { partition, why: Why::OpenTransaction, offsets: Some(offsets) };
+                missing.push(Missing {
+                    subject: self.origin.name(),
+                    why: gap.why,
+                    detail: gap.detail(Some(&file.has)),
+                });
+                self.store(gap.clone()).await?;
+                self.gaps.push(gap);
+            }
+            let checked = part.batches.into_iter().map(|bytes| Ok((BatchHeader::decode(&bytes)?, bytes)));
+            let batches = checked.collect::<anyhow::Result<Vec<_>>>()?;
+            tokio::task::block_in_place(|| file.append(&batches))?;
+            (request.from, self.read_to) = (part.next, self.read_to.max(Some(part.next)));
+            self.origin.set_end(part.next);
+        }
+        Ok(missing)
+    }
+
+    async fn store(&self, gap: Gap) -> anyhow::Result<()> {
+        let (done, stored) = oneshot::channel();
+        let _ = self.skips.send((gap, done)).await;
+        stored.await.context("can't store a gap")
+    }
+
     /// Moves behind damage. The gap is stored first: a run that resumes can't tell what this one skipped.
     async fn skip(&mut self, Damage { offsets, cause }: Damage) -> anyhow::Result<Missing> {
-        let (partition, why, (done, stored)) = (self.known.partition, Why::Unreadable, oneshot::channel());
-        let _ = self.skips.send((Gap { partition, why, offsets: Some(offsets.clone()) }, done)).await;
-        stored.await.context("can't store a gap")?;
+        let (partition, why) = (self.known.partition, Why::Unreadable);
+        self.store(Gap { partition, why, offsets: Some(offsets.clone()) }).await?;
         self.position = offsets.end;
         let detail = format!(
             "offsets {} to {} are left out: {cause}; if they become readable, back up into a new directory",

@@ -77,6 +77,7 @@ fn is_passed(gap: &Gap, progress: Progress) -> bool {
     gap.offsets.as_ref().is_some_and(|offsets| match gap.why {
         Why::InStore => progress.before > offsets.start,
         Why::Unreadable => progress.before > offsets.end,
+        Why::OpenTransaction => true,
         _ => false,
     })
 }

@@ -12,6 +12,8 @@ use std::sync::Arc;
 pub struct Held {
     pub survivor: Arc<Survivor>,
     pub local: LocalPartition,
+    /// Whether it is read beyond the last commit that the survivor knows of.
+    pub with_unconfirmed: bool,
 }
 
 impl Held {
@@ -69,8 +71,10 @@ fn beyond(node: &str, replica: &LocalReplica, saved: u64, skipped_below: u64) ->
     }
     if replica.log_end > last {
         let to = replica.log_end - 1;
-        let detail =
-            format!("offsets {last} to {to} are left out, because {node} doesn't know that they are committed");
+        let detail = format!(
+            "offsets {last} to {to} are left out, because {node} doesn't know that they are committed; \
+             --with-unconfirmed adds them"
+        );
         causes.push((Why::Unconfirmed, detail));
     }
     causes

@@ -51,7 +51,7 @@ impl Origin {
             has_transactions: replica.has_transactions,
             ..PartitionOffsets::default()
         });
-        let held = Some(Held { survivor: Arc::clone(survivor), local });
+        let held = Some(Held { survivor: Arc::clone(survivor), local, with_unconfirmed: false });
         Origin { replicas, marks: marks.unwrap_or_default(), is_held_back: false, held }
     }
 
@@ -69,6 +69,14 @@ impl Origin {
     /// after the high watermark.
     pub fn end(&self) -> u64 {
         self.marks.high_watermark.max(self.marks.compacted_to)
+    }
+
+    /// Moves the end of a survivor's replica.
+    pub fn set_end(&mut self, end: u64) {
+        if let Some(replica) = self.held.as_mut().and_then(|held| held.local.replica.as_mut()) {
+            (self.marks.high_watermark, replica.end) = (end, end);
+            replica.open_transactions.retain(|open| open.first_offset < end);
+        }
     }
 
     /// Learns how far retention and compaction have come since. With `moves_end`, a leader is read up

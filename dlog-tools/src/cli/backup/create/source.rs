@@ -5,7 +5,7 @@ use super::origin::Origin;
 use super::survivor::Survivor;
 use crate::cli::backup::archive::groups::{self, GroupFile};
 use crate::cli::backup::archive::{Archive, users};
-use crate::cli::backup::missing::Missing;
+use crate::cli::backup::missing::{Missing, Why};
 use crate::cli::backup::replicas::Replicas;
 use crate::cli::backup::topics::{self, TopicShape};
 use anyhow::{Context, ensure};
@@ -14,6 +14,7 @@ use dlog_client::v1::{
     DescribeAccessResponse, ListPartitionsRequest, LocalPartition, MetadataRequest, TopicDescription,
 };
 use dlog_core::TopicName;
+use dlog_core::limits::COORDINATORS;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -85,7 +86,19 @@ impl Source {
     ) -> anyhow::Result<SourceGroups> {
         match &self.survivor {
             Some(survivor) => survivor.groups(archive.groups_so_far()?, topics).await,
-            None => Ok(SourceGroups { all: groups::of_cluster(&self.client).await?, lacking: None, missing: None }),
+            None => match groups::of_cluster(&self.client).await {
+                // The records matter more than the groups.
+                Err(error) if super::lacks_leader(&error) => {
+                    let detail = format!("their committed offsets stay as earlier backups have saved them: {error:#}");
+                    let missing = Some(Missing { subject: "groups".to_owned(), why: Why::Unreadable, detail });
+                    Ok(SourceGroups {
+                        all: archive.groups_so_far()?,
+                        lacking: Some((0..COORDINATORS).collect()),
+                        missing,
+                    })
+                }
+                all => Ok(SourceGroups { all: all?, lacking: None, missing: None }),
+            },
         }
     }
 

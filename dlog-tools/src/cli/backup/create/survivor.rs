@@ -24,6 +24,7 @@ pub struct Survivor {
     pub address: String,
     /// Whether records that are only in the object store are left out.
     pub without_store: bool,
+    pub with_unconfirmed: bool,
     client: Client,
     channel: Channel,
     timeout: Duration,
@@ -43,7 +44,8 @@ impl Survivor {
             match connect(client, address, node.id).await {
                 Ok(channel) => {
                     let (name, address, client) = (name.to_owned(), address.clone(), client.clone());
-                    return Ok(Survivor { name, address, without_store, client, channel, timeout });
+                    let with_unconfirmed = args.with_unconfirmed;
+                    return Ok(Survivor { name, address, without_store, with_unconfirmed, client, channel, timeout });
                 }
                 Err(error) => first_error = first_error.or(Some(error)),
             }
@@ -164,6 +166,20 @@ impl Survivor {
         let found = self.ask("topics", request, call).await?.topics.into_iter().find(|found| found.id == topic.0);
         let replica = found.and_then(|found| found.partitions.into_iter().nth(partition as usize)?.replica);
         replica.with_context(|| format!("node {} no longer has the partition", self.name))
+    }
+
+    /// The next records that an ordinary read doesn't give.
+    pub async fn salvage(&self, request: v1::SalvageRequest) -> anyhow::Result<v1::SalvageResponse> {
+        let is_optional = !request.with_unconfirmed;
+        let call = |channel, request| async move {
+            match services::replicas_client(channel).salvage(request).await {
+                Err(status) if is_optional && status.code() == tonic::Code::Unimplemented => {
+                    Ok(Response::new(Default::default()))
+                }
+                answer => answer,
+            }
+        };
+        self.ask("files", request, call).await
     }
 
     /// Makes a call, and repeats it until the timeout.

@@ -3,7 +3,7 @@
 use super::copying::{PartitionBackup, PartitionResult};
 use super::origin::Origin;
 use super::source::{Source, SourceTopic};
-use super::{gaps, transactions};
+use super::{gaps, transactions, unconfirmed};
 use crate::cli::backup::archive::batches::Extent;
 use crate::cli::backup::archive::{Archive, TopicFile};
 use crate::cli::backup::meter::Meter;
@@ -52,7 +52,8 @@ impl TopicBackup<'_> {
     /// Saves a topic, of which earlier backups have saved the part `known`.
     pub async fn run(&self, found: SourceTopic, known: Option<TopicFile>) -> anyhow::Result<TopicResult> {
         let mut topic = self.description(&found, known.as_ref()).await?;
-        let origins = self.source.origins(&found, topic.partitions.len() as u32).await?;
+        let mut origins = self.source.origins(&found, topic.partitions.len() as u32).await?;
+        unconfirmed::plan(&mut topic, &mut origins)?;
         self.note_tombstones(&mut topic, &origins);
         topic.open_transactions = transactions::left_out(self.archive, &topic, &origins).await?;
         gaps::foresee(self.archive, &mut topic, &origins)?;
@@ -63,6 +64,7 @@ impl TopicBackup<'_> {
                 tombstones_below: topic.tombstones_below.clone(),
                 open_transactions: topic.open_transactions.clone(),
                 gaps: topic.gaps.clone(),
+                unconfirmed: topic.unconfirmed.clone(),
                 ..known.clone()
             },
         );

@@ -26,6 +26,11 @@ const UNFINISHED_KEEPING_MS: &str = "3153599999999";
 /// The setting whose valid values depend on the number of replicas.
 const MIN_IN_SYNC: &str = "min.insync.replicas";
 const DISCARD: &str = "retention.discard";
+const PROTECTED: &str = "protected";
+/// A log that a recovery has forced ends above this offset.
+const RECOVERY_GAP: u64 = 1_000_000_000;
+const MINUTE_MS: u64 = 60_000;
+const DAY_MS: u64 = 24 * 60 * MINUTE_MS;
 
 #[derive(Clone, Debug)]
 pub struct TopicPlan {
@@ -121,12 +126,29 @@ impl Planner {
         if let Some(id) = there {
             let marks = admin.offsets(&name, &[], OffsetsQuery::default()).await?;
             if self.is_original(&plan.topic, id, &marks) {
+                if let Some(partition) = self.lost_in_recovery(&plan.topic, id, &marks).await? {
+                    return Ok(Err(format!("{name}/{partition} has lost records of this backup in a forced recovery")));
+                }
                 explain_original(&plan.topic, &marks);
                 plan.missing.fill(0);
                 return Ok(Ok(TopicPlan { is_original: true, ..plan }));
             }
             if let Some(why) = self.plan_rest(&mut plan, id, &marks).await? {
                 return Ok(Err(format!("topic {name} already exists with other content: {why}")));
+            }
+            let first = |has: &Extent| if self.keeps_offsets { has.first_offset } else { 0 };
+            if plan
+                .topic
+                .partitions
+                .iter()
+                .zip(&marks)
+                .any(|(has, marks)| has.records > 0 && first(has) < marks.log_start)
+            {
+                out::note(format!(
+                    "warning: topic {name} lacks the first records of this backup, because it begins after them; restore \
+                     them with --topic {} --as NEW",
+                    plan.topic.name
+                ));
             }
         } else {
             let checked = admin.create_topic(NewTopic { dry_run: true, ..plan.new_topic() }).await;
@@ -185,6 +207,11 @@ impl Planner {
         plan.stays_table = partitioner.is_some()
             && partitioner == plan.own_settings().get(PARTITIONER)
             && marks.iter().any(|marks| marks.high_watermark > 0);
+        if has(PROTECTED, "true") && !plan.is_done() {
+            return Ok(Some(
+                "it is protected, so a restore can't change its settings; set protected=false first".to_owned(),
+            ));
+        }
         plan.settings_there = config.into_keys().collect();
         self.conflict(plan, id, marks).await
     }
@@ -200,6 +227,28 @@ impl Planner {
             marks.get(has.partition as usize).is_some_and(|marks| marks.high_watermark >= has.next_offset)
         };
         is_same_cluster && id.0 == topic.id && topic.partitions.iter().all(reaches)
+    }
+
+    /// A partition whose log has a gap where the backup has its last record.
+    async fn lost_in_recovery(
+        &self,
+        topic: &TopicFile,
+        id: TopicId,
+        marks: &[PartitionOffsets],
+    ) -> anyhow::Result<Option<u32>> {
+        for (has, marks) in topic.partitions.iter().zip(marks).filter(|(_, marks)| marks.high_watermark >= RECOVERY_GAP)
+        {
+            if has.records > 0 && has.next_offset > marks.log_start.max(marks.compacted_to) {
+                let last = self
+                    .replicas(&topic.name, id, has.partition)?
+                    .first_batch(has.next_offset - 1..has.next_offset)
+                    .await?;
+                if last.is_none_or(|(header, _)| header.base_offset.0 >= has.next_offset) {
+                    return Ok(Some(has.partition));
+                }
+            }
+        }
+        Ok(None)
     }
 
     fn deleted_records(&self, plan: &TopicPlan) -> anyhow::Result<Option<u64>> {
@@ -286,6 +335,8 @@ impl TopicPlan {
         let largest = self.topic.partitions.iter().map(|partition| partition.bytes).max().unwrap_or(0);
         let max_batch_bytes = SizeClass::of(largest as usize).batch_bytes_max().to_string();
         let mut config = self.own_settings();
+        // A protected topic would refuse its own retention at the end.
+        config.remove(PROTECTED);
         // These are named only if needed, because nodes of earlier versions don't know them.
         for (key, value) in [(DISCARD, "old"), (PARTITIONER, "none")] {
             let is_set = config.contains_key(key) || self.settings_there.iter().any(|there| there == key);
@@ -309,7 +360,31 @@ impl TopicPlan {
     /// The change after the restore: the topic gets its own settings, and defaults for all others.
     pub fn final_settings(&self) -> BTreeMap<String, String> {
         let others = self.restore_settings().into_keys().chain(self.settings_there.iter().cloned());
-        others.map(|key| (key, String::new())).chain(self.own_settings()).collect()
+        let withheld = self.withheld_retention().into_keys().map(|key| (key, "unlimited".to_owned()));
+        others
+            .filter(|key| key != PROTECTED)
+            .map(|key| (key, String::new()))
+            .chain(self.own_settings())
+            .chain(withheld)
+            .collect()
+    }
+
+    /// The topic's limits that would delete restored records before anybody could use them. Their age
+    /// counts from the restore.
+    pub fn withheld_retention(&self) -> BTreeMap<String, String> {
+        let (mut own, TopicFile { partitions, log_starts, .. }) = (self.topic.own_settings(), &self.topic);
+        let has = |key: &str, value: &str| own.get(key).is_some_and(|it| it == value);
+        let (deletes, discards_old) =
+            (self.topic.records() > 0 && !has("cleanup.policy", "compact"), !has(DISCARD, "new"));
+        let with_deleted =
+            partitions.iter().zip(log_starts).filter(|(has, start)| has.records > 0 && has.first_offset < **start);
+        let largest = with_deleted.map(|(has, _)| has.bytes).max();
+        own.retain(|key, value| match (key.as_str(), value.parse::<u64>()) {
+            ("retention.ms", Ok(ms)) => deletes && (ms <= MINUTE_MS || (largest.is_some() && ms < DAY_MS)),
+            ("retention.bytes", Ok(bytes)) => deletes && discards_old && largest > Some(bytes),
+            _ => false,
+        });
+        own
     }
 
     /// The request that creates the topic.

@@ -7,6 +7,7 @@ use crate::cli::backup::archive::batches::Extent;
 use crate::cli::backup::{missing, selection};
 use crate::format::show::table;
 use crate::format::{out, units};
+use dlog_core::text;
 use serde_json::{Value, json};
 
 /// Says how the restored topics will differ from those in the cluster that was backed up.
@@ -26,7 +27,15 @@ pub fn warn(plans: &[TopicPlan]) {
         if let Some(count @ 1..) = plan.deleted_records {
             out::note(format!(
                 "topic {}: {count} records that were trimmed or had expired come back, because an earlier \
-                 backup saved them",
+                 backup saved them; retention counts their age from now",
+                plan.name
+            ));
+        }
+        for (key, value) in plan.withheld_retention().into_iter().filter(|_| !plan.is_done()) {
+            let set = text::command("dlog topic alter", &[&plan.name], &format!("--config {key}={value}"));
+            out::note(format!(
+                "warning: topic {} gets no limit, because its {key}={value} would delete restored records again; if that \
+                 setting is right, run later: {set}",
                 plan.name
             ));
         }
@@ -87,7 +96,7 @@ fn topic_json(plan: &TopicPlan) -> Value {
         "name": plan.name, "partitions": plan.topic.partitions.len(), "replicas": plan.replicas,
         "records": plan.topic.records(), "missing": plan.missing_records(), "action": plan.action(),
         "new_partitions": plan.new_partitions, "deleted_records": plan.deleted_records,
-        "name_in_backup": plan.topic.name,
+        "name_in_backup": plan.topic.name, "withheld_settings": plan.withheld_retention(),
     })
 }
 

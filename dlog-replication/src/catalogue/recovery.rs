@@ -1,0 +1,119 @@
+//! [`Catalogue::recovered`]: the catalogue of a cluster that goes on without its lost nodes. It has no
+//! new key or field, so every version that knows the cluster's level can start from it.
+
+use super::state::{Key, MetadataValue, NodeValue, PartitionValue};
+use super::{AuditEntry, Catalogue, LoadError};
+use crate::bootstrap::voter_count;
+use crate::changes::{Changes, StateKey};
+use crate::node_state::NodeState;
+use dlog_core::{LogId, LogIndex, NodeId, ReplicaId, Term};
+use prost::Message;
+use std::collections::BTreeMap;
+
+/// How many ids of topics, logs and replicas are left out, since lost nodes may have given them.
+pub const SKIPPED_IDS: u32 = 1 << 20;
+
+pub struct Recovery {
+    /// Where group 0 restarts. It is the intent of every log.
+    pub index: LogIndex,
+    pub term: Term,
+    /// Each with the number of its last start.
+    pub survivors: BTreeMap<NodeId, u64>,
+    /// Unknown nodes up to this id count as removed. They may have joined unseen.
+    pub removed_through: NodeId,
+    /// For every partition.
+    pub logs: BTreeMap<LogId, Remaining>,
+    pub audit: AuditEntry,
+}
+
+/// The replicas with which a log goes on.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Remaining {
+    /// They are a quorum, and their leader removes the others.
+    Kept(Vec<ReplicaId>),
+    Forced(ReplicaId),
+    New(Vec<ReplicaId>),
+}
+
+impl Remaining {
+    pub fn replicas(&self) -> &[ReplicaId] {
+        match self {
+            Remaining::Kept(replicas) | Remaining::New(replicas) => replicas,
+            Remaining::Forced(replica) => std::slice::from_ref(replica),
+        }
+    }
+}
+
+impl Catalogue {
+    /// The term in which new logs begin.
+    pub fn first_term(&self) -> Term {
+        self.ids.first_term()
+    }
+
+    /// How many nodes the cluster has had. One that is left alone has not chosen a single copy by mistake.
+    pub fn nodes_ever(&self) -> usize {
+        self.nodes().len() + self.removed_nodes().count()
+    }
+
+    /// # Errors
+    /// If `recovery` doesn't fit this catalogue. The result is loaded from its entries, which checks it.
+    pub fn recovered(&self, recovery: &Recovery) -> Result<Catalogue, LoadError> {
+        let mut before = self.clone();
+        before.ids.skip(self.cluster, recovery.term);
+        before.audit.insert(recovery.index, recovery.audit.clone(), &mut Changes::default());
+        let mut entries = BTreeMap::from_iter(before.entries());
+        for node in (1..=recovery.removed_through.0).map(NodeId) {
+            let unknown = NodeValue { name: format!("unknown-{node}"), ..NodeValue::default() };
+            entries.entry(Key::Node(node).encode()).or_insert_with(|| unknown.encode_to_vec());
+        }
+        for (key, value) in &mut entries {
+            match Key::decode(key) {
+                Some(Key::Node(node)) => edit(value, |value| recovery.edit_node(node, value)),
+                Some(Key::Partition(..)) => edit(value, |value| recovery.edit_partition(value)),
+                Some(Key::Metadata) => edit(value, |value| recovery.edit_voters(value)),
+                _ => {}
+            }
+        }
+        Catalogue::load(recovery.index, entries)
+    }
+}
+
+fn edit<M: Message + Default>(bytes: &mut Vec<u8>, change: impl FnOnce(&mut M)) {
+    let mut value = M::decode(&bytes[..]).expect("the catalogue has just encoded it");
+    change(&mut value);
+    *bytes = value.encode_to_vec();
+}
+
+impl Recovery {
+    fn edit_node(&self, node: NodeId, value: &mut NodeValue) {
+        let own = self.logs.values().flat_map(Remaining::replicas).filter(|replica| replica.node() == node);
+        value.next_replica = own.map(|replica| replica.number() + 1).fold(value.next_replica + SKIPPED_IDS, u32::max);
+        value.state = NodeState::Removed.number();
+        if let Some(boot) = self.survivors.get(&node) {
+            // A directory that was rolled back must be able to register its next start.
+            (value.state, value.boot) = (NodeState::Active.number(), value.boot.min(*boot));
+        }
+    }
+
+    fn edit_voters(&self, value: &mut MetadataValue) {
+        value.intended = self.survivors.keys().take(voter_count(self.survivors.len())).map(|node| node.0).collect();
+        (value.intent, value.confirmed_membership) = (self.index.0, 0);
+    }
+
+    fn edit_partition(&self, value: &mut PartitionValue) {
+        let remaining = &self.logs[&LogId(value.log)];
+        let mut replicas = Vec::from_iter(remaining.replicas().iter().map(|replica| replica.0));
+        if !replicas.contains(&value.preferred) {
+            value.preferred = replicas[0];
+        }
+        replicas.sort_unstable();
+        match remaining {
+            Remaining::Kept(_) => {}
+            // By this term a later recovery knows a replica that lacks this one's gap.
+            Remaining::Forced(_) => value.first_term = self.term.0,
+            Remaining::New(_) => (value.first_term, value.creation) = (self.term.0, replicas.clone()),
+        }
+        (value.intended, value.confirmed, value.holders) = (replicas.clone(), replicas.clone(), replicas);
+        (value.intent, value.confirmed_membership) = (self.index.0, 0);
+    }
+}

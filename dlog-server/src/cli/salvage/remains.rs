@@ -1,0 +1,160 @@
+//! [`Remains`]: the shards of some data directories, and the topics that their logs belong to.
+
+use crate::cli::stopped_node::StoppedNode;
+use anyhow::{Context, ensure};
+use dlog_core::limits::SHARDS_MAX;
+use dlog_core::{ClusterId, LogId, LogIndex, ReplicaId, ShardId, copy};
+use dlog_recovery::recoveries_before;
+use dlog_recovery::salvage::Salvage;
+use dlog_replication::Catalogue;
+use dlog_replication::catalogue::{REPLICAS_DEFAULT, TopicInfo};
+use dlog_replication::settings::Setting;
+use dlog_storage::inspect::ShardRemains;
+use dlog_storage::{OsDisk, identity};
+use dlog_tools::cli::backup::TopicFile;
+use dlog_tools::format::out;
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+pub struct Remains {
+    pub cluster: ClusterId,
+    directories: Vec<Directory>,
+}
+
+pub struct Directory {
+    /// The node's name, or else the path.
+    pub name: String,
+    pub node: StoppedNode,
+    shards: Vec<ShardRemains<OsDisk>>,
+}
+
+/// One replica after the first pass over its frames.
+pub struct Replica<'a> {
+    pub directory: &'a Directory,
+    pub salvage: Salvage,
+    pub has_known_end: bool,
+}
+
+impl Remains {
+    pub fn open(paths: &[PathBuf]) -> anyhow::Result<Remains> {
+        let mut directories = Vec::new();
+        for path in paths {
+            let node = StoppedNode::lock(path).with_context(|| format!("can't read {}", path.display()))?;
+            let (identity, mut shards) = (identity::load(&node.disk, "").ok().flatten(), Vec::new());
+            for shard in (0..SHARDS_MAX).filter(|shard| path.join(format!("shard-{shard}")).is_dir()) {
+                shards.extend(ShardRemains::open(&node.disk, ShardId(shard), identity.as_ref().map(|it| it.cluster))?);
+            }
+            ensure!(
+                shards.iter().any(|shard| !shard.replicas.is_empty()),
+                "{} has no logs; check --data-dir, or leave it out",
+                path.display()
+            );
+            directories.push(Directory {
+                name: identity.map_or_else(|| path.display().to_string(), |it| it.name),
+                node,
+                shards,
+            });
+        }
+        let cluster = directories[0].shards[0].cluster;
+        ensure!(
+            directories.iter().flat_map(|it| &it.shards).all(|it| it.cluster == cluster),
+            "the directories belong to different clusters"
+        );
+        Ok(Remains { cluster, directories })
+    }
+
+    fn holders(&self, log: LogId) -> impl Iterator<Item = (&Directory, &ShardRemains<OsDisk>, ReplicaId)> {
+        let shards =
+            self.directories.iter().flat_map(|directory| directory.shards.iter().map(move |shard| (directory, shard)));
+        shards.flat_map(move |(directory, shard)| {
+            shard
+                .replicas
+                .range((log, ReplicaId(0))..=(log, ReplicaId(u64::MAX)))
+                .map(move |(_, replica)| (directory, shard, *replica))
+        })
+    }
+
+    pub fn replicas(&self, log: LogId) -> anyhow::Result<Vec<Replica<'_>>> {
+        let mut all = Vec::new();
+        for (directory, shard, replica) in self.holders(log) {
+            let mut salvage = Salvage::new(log, shard.ends(replica), true);
+            shard.scan(log, replica, &mut |at| salvage.take(at))?;
+            all.push(Replica { directory, salvage, has_known_end: shard.is_whole });
+        }
+        Ok(all)
+    }
+
+    /// The newest stored catalogue, with the later commands of one of the logs.
+    fn catalogue(&self) -> anyhow::Result<Catalogue> {
+        let stored = self
+            .directories
+            .iter()
+            .filter_map(|it| it.node.catalogue())
+            .max_by_key(Catalogue::applied)
+            .unwrap_or_default();
+        let (mut tails, mut recoveries) = (Vec::new(), BTreeSet::new());
+        for (_, shard, replica) in self.holders(LogId::GROUP_ZERO) {
+            let mut frames = Vec::new();
+            shard.scan(LogId::GROUP_ZERO, replica, &mut |at| {
+                recoveries.insert(recoveries_before(at.frame.index));
+                if at.frame.index == LogIndex(stored.applied().0 + frames.len() as u64).next() {
+                    frames.push(at.frame.clone());
+                }
+            })?;
+            tails.push(frames);
+        }
+        recoveries.extend((stored.applied() > LogIndex::ZERO).then(|| recoveries_before(stored.applied())));
+        // The gap of a recovered log would hide the records that only the others have.
+        ensure!(
+            recoveries.len() <= 1 || self.directories.len() == 1,
+            "only some of the directories were recovered, so their histories differ; save each side by itself"
+        );
+        let (mut catalogue, tail) =
+            (stored, tails.into_iter().max_by_key(|it| it.last().map(|last| (last.term, last.index))));
+        catalogue.apply_frames(catalogue.applied(), &tail.unwrap_or_default());
+        Ok(catalogue)
+    }
+
+    /// The topics, still without partitions, and the logs of those.
+    pub fn topics(&self) -> anyhow::Result<Vec<(TopicFile, Vec<LogId>)>> {
+        let catalogue = self.catalogue()?;
+        let blank = TopicFile {
+            replicas: REPLICAS_DEFAULT,
+            survivors: self.directories.iter().map(|it| it.name.clone()).collect(),
+            ..TopicFile::default()
+        };
+        let named = |info: &TopicInfo| {
+            let mut config = info.settings.listed(catalogue.level());
+            // A restored topic is no mirror.
+            config.retain(|key, _| {
+                !copy::SETTINGS.contains(&key.as_str())
+                    && Setting::named(key).is_ok_and(|it| info.settings.own(it).is_some())
+            });
+            let topic = TopicFile {
+                name: info.name.to_string(),
+                id: info.topic.0,
+                replicas: info.replicas,
+                config,
+                ..blank.clone()
+            };
+            (topic, catalogue.partitions_of(info.topic).map(|partition| partition.log).collect())
+        };
+        let mut topics = Vec::from_iter(catalogue.topics().filter(|info| !info.name.is_reserved()).map(named));
+        let logs =
+            self.directories.iter().flat_map(|it| &it.shards).flat_map(|shard| &shard.replicas).map(|(log, _)| *log);
+        let is_unknown = |log: &LogId| {
+            !log.has_state() && catalogue.partition_of_log(*log).is_none() && !catalogue.was_deleted(*log)
+        };
+        let unknown = BTreeSet::from_iter(logs.filter(is_unknown));
+        if !unknown.is_empty() {
+            out::note(format!(
+                "warning: no readable metadata names {} partitions; each is saved as a topic log-N with default settings",
+                unknown.len()
+            ));
+        }
+        topics.extend(
+            unknown.into_iter().map(|log| (TopicFile { name: format!("log-{}", log.0), ..blank.clone() }, vec![log])),
+        );
+        Ok(topics)
+    }
+}
