@@ -12,7 +12,7 @@ FUZZ ?=
 PROFILE ?= dist
 BENCH ?=
 PEERS ?=
-CHAOS ?= cuts half_broken clocks leader_death death_of_all graceful_stop stopped_minority put_back disk_full disk_stuck damage moves
+CHAOS ?= cuts half_broken clocks leader_death death_of_all graceful_stop stopped_minority put_back disk_full disk_stuck damage moves recovery::
 DLOG_SOAK_SECONDS ?= 3600
 N ?= 100
 DLOG_FUZZ_SEED ?= 1
@@ -170,7 +170,7 @@ full: build sql ## run all Rust tests in their long form
 	DLOG_TEST_FULL=1 DLOG_BIN=$$(realpath "$(TARGET)/release/dlog") \
 		$(CARGO) test --workspace --locked --test cluster -- $(OPTIMISED_TESTS)
 
-chaos: build ## inject crashes, partitions, full disks, wrong clocks (needs root)
+chaos: build ## inject crashes, power cuts, damage, network faults (needs root)
 	@scripts/setup.sh --faults
 	DLOG_TEST_FULL=1 $(CARGO) test --workspace --locked --test cluster -- --nocapture $(CHAOS)
 

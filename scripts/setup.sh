@@ -88,6 +88,7 @@ look_for() {
         need ip iproute2
         need nft nftables
         need strace strace
+        [ -x /usr/sbin/xfs_io ] || need xfs_io xfsprogs
         compgen -G "/usr/lib/*/faketime/libfaketimeMT.so.1" >/dev/null || missing+=(faketime)
         ;;
     java)

@@ -169,6 +169,11 @@ class Tour(InBrowser):
         browser.look("setting")
         browser.press("Change")
         browser.expect("Changed.", "set here")
+        browser.click("button[aria-label='Edit retention.ms']")
+        browser.run("document.querySelector('input[name=value]').value = '30'")
+        browser.press("Preview")
+        browser.expect("This deletes 4 records.")
+        browser.press("Cancel")
 
         browser.open(f"{page}/topics/orders/records")
         browser.expect("no JSON")

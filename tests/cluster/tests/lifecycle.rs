@@ -94,6 +94,7 @@ const OPERATIONS: &[(&str, usize, Action)] = &[
     ("restart", 1, nodes::restart),
     ("kill", 1, nodes::kill),
     ("kill-all", 1, nodes::kill_all),
+    ("recover", 1, nodes::recover),
     ("rotate-token", 1, nodes::rotate_token),
     ("backup", 2, backup::back_up),
 ];

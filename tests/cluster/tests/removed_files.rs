@@ -34,6 +34,30 @@ fn that_are_open_are_saved_with_what_was_acked_into_them() {
 }
 
 #[test]
+fn of_a_new_journal_and_of_the_state_are_saved_or_reported() {
+    let turn = Turn::take("removed-journal");
+    let mut cluster = Cluster::start(&turn, 1);
+    let dir = cluster.data_dir(0).to_owned();
+    let files = |folder: &str, kind: &str| {
+        Vec::from_iter(
+            entries(&dir.join(folder)).into_iter().filter(|file| file.extension().is_some_and(|it| it == kind)),
+        )
+    };
+    cluster.create_topic(TOPIC, 1, &[]);
+    for (folder, kind) in [("shard-0/journal", "journal"), ("state", "log")] {
+        let removed = files(folder, kind);
+        removed.iter().for_each(|file| std::fs::remove_file(file).expect("our own file"));
+        wait::until("they are back", wait::LONG, || (files(folder, kind).len() >= removed.len()).then_some(()));
+    }
+    cluster.dlog(["produce", TOPIC]).stdin("after\n").ok();
+    cluster.nodes[0].kill();
+    cluster.restart(0);
+    assert_eq!(cluster.consume(TOPIC, None).len(), 1);
+    std::fs::remove_file(dir.join("state/CURRENT")).expect("our own file");
+    cluster.wait_reason("state_damaged");
+}
+
+#[test]
 fn that_are_closed_come_back_from_other_replicas_before_anybody_reads_them() {
     let turn = Turn::take("removed-closed");
     let mut cluster = Cluster::start(&turn, 3);

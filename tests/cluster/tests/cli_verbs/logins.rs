@@ -9,7 +9,7 @@ use std::path::Path;
 use std::process::Stdio;
 
 /// Commands that send no request to a cluster.
-const LOCAL: [&str; 19] = [
+const LOCAL: [&str; 20] = [
     "dev",
     "serve",
     "cert new",
@@ -26,6 +26,7 @@ const LOCAL: [&str; 19] = [
     "inspect ids",
     "id show",
     "verify",
+    "recover",
     "tier recover",
     "completions",
     "version",

@@ -12,6 +12,9 @@ pub fn set_short_retention(life: &mut Life) {
     nodes::kill_all(life);
     life.step("topic create brief --timeout 60s".into());
     assert_eq!(life.cluster().describe("brief")["config"]["retention.ms"], "1");
+    life.step("topic alter brief --config protected=true".into());
+    life.admin("topic delete brief --yes").run().expect_code(11);
+    life.step("topic alter brief --config protected=".into());
     life.step("topic delete brief --yes".into());
     backup::back_up(life);
     backup::restore(life);

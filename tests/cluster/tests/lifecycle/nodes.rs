@@ -131,3 +131,15 @@ pub fn rotate_token(life: &mut Life) {
         assert_eq!(Http::with_login(node, Some(&old)).ask("GET /v1/topics", "", "").status, 401, "at {}", node.name());
     }
 }
+
+/// A node's state store is rebuilt from the others'. All nodes survive, so nothing may be lost.
+pub fn recover(life: &mut Life) {
+    life.start_all();
+    life.cluster().wait_healthy();
+    let node = life.some_node();
+    life.note(format!("kill -9 all nodes; rm n{}/state/CURRENT; dlog recover", node + 1));
+    life.nodes().iter_mut().for_each(Node::kill);
+    std::fs::remove_file(life.cluster().data_dir(node).join("state/CURRENT")).expect("our own");
+    crate::recovery::recover(life.cluster(), &Vec::from_iter(0..NODES), "").expect_code(0);
+    life.start_all();
+}
