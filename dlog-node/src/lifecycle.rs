@@ -124,13 +124,7 @@ impl Starting {
         let identity = formation.finish(&config, &disk, &readiness).await?;
         let seen = PeerTable::new(boots::load(&disk, "")?);
         readiness.waits("the node is recovering its data directory".to_string());
-        let engine = {
-            let (config, identity, disk) = (config.clone(), identity.clone(), disk.clone());
-            let metrics = Arc::clone(&metrics);
-            tokio::task::spawn_blocking(move || engine::start(&config, &identity, &disk, clock, &metrics)).await?
-        };
-        let engine = engine.map_err(|error| damage::explain(error, &config))?;
-        tracing::info!(replicas = engine.replicas.all().len(), "the data directory is recovered");
+        let engine = start_engine(&config, &identity, &disk, clock, &metrics).await?;
         let Engine { clock_agreement, replicas, outboxes, catalogue, applied, coordinators, confirmed, local, threads } =
             engine;
         let book = Arc::new(address_book(&config, &identity, &catalogue.borrow()));
@@ -272,6 +266,21 @@ impl Node {
         }
         crate::api::racks::send_readers_away(&self.context).await;
     }
+}
+
+async fn start_engine(
+    config: &NodeConfig,
+    identity: &Identity,
+    disk: &OsDisk,
+    clock: Clock,
+    metrics: &Arc<Metrics>,
+) -> anyhow::Result<Engine> {
+    let (config, identity, disk, metrics) = (config.clone(), identity.clone(), disk.clone(), Arc::clone(metrics));
+    let start =
+        move || engine::start(&config, &identity, &disk, clock, &metrics).map_err(|it| damage::explain(it, &config));
+    let engine = tokio::task::spawn_blocking(start).await??;
+    tracing::info!(replicas = engine.replicas.all().len(), "the data directory is recovered");
+    Ok(engine)
 }
 
 /// Starts the background tasks for leaders, voters, replicas, the clock and the log.

@@ -122,7 +122,9 @@ impl Salvage {
         }
         match self.records.last_mut() {
             Some(Stored { offsets, place: Place::Segment { path, bytes } })
-                if bytes.end == at.position && path == at.path && bytes.end - bytes.start < MIB as u64 =>
+                if bytes.end == at.position
+                    && path == at.path
+                    && (bytes.end - bytes.start) as usize + frame.encoded_bytes() <= MIB =>
             {
                 (offsets.end, bytes.end) = (frame.next_offset(), bytes.end + frame.encoded_bytes() as u64);
             }

@@ -35,7 +35,8 @@ fn directory() -> SimDisk {
 #[test]
 fn a_good_directory_is_good() {
     let report = data_directory(&directory(), "", &mut |_| {}).expect("readable");
-    let expected = VerifyReport { shards: 1, logs: 1, frames: 30, set_aside: 0, damage: Vec::new() };
+    let expected =
+        VerifyReport { shards: 1, logs: 1, frames: 30, set_aside: 0, damage: Vec::new(), state_starts: Vec::new() };
     assert_eq!(report, expected);
 }
 

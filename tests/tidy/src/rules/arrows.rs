@@ -99,7 +99,7 @@ const KEPT_APART: &[(&str, &[&str], &str)] = &[
     ("rocksdb", &[STORAGE], "RocksDB stands behind dlog-storage's StateStore"),
     ("object_store", &[STORE], "the clouds stand behind dlog-store's ObjectStore"),
     ("datafusion", &[SQL], "only `make sql` compiles the engine of SQL"),
-    ("bincode", &[STORAGE], "bincode writes only files that a node can rebuild"),
+    ("bincode", &[STORAGE, RECOVERY], "bincode writes only files that a node can rebuild"),
     ("clap", &[TOOLS, SERVER, SQL, "dlog-bench"], "a node has no command line"),
     ("anyhow", &[NODE, TOOLS, SERVER, SQL, "dlog-cluster-tests"], "a library names its errors (thiserror)"),
 ];

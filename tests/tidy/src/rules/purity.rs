@@ -61,7 +61,10 @@ const BANS: &[Ban] = &[
         crates: &["dlog-storage"],
         words: &["std::fs", "SystemTime::now"],
         tests_may: true,
-        except: &[("dlog-storage/src/os_disk.rs", "the Disk over the operating system")],
+        except: &[
+            ("dlog-storage/src/os_disk.rs", "the Disk over the operating system"),
+            ("dlog-storage/src/state_store/rocks/checks.rs", "RocksDB's own files, which no Disk holds"),
+        ],
         why: "dlog-storage reaches files and their clock through the Disk trait, so that the simulator can stand in for them",
     },
     Ban {

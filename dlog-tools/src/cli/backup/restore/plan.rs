@@ -136,20 +136,7 @@ impl Planner {
             if let Some(why) = self.plan_rest(&mut plan, id, &marks).await? {
                 return Ok(Err(format!("topic {name} already exists with other content: {why}")));
             }
-            let first = |has: &Extent| if self.keeps_offsets { has.first_offset } else { 0 };
-            if plan
-                .topic
-                .partitions
-                .iter()
-                .zip(&marks)
-                .any(|(has, marks)| has.records > 0 && first(has) < marks.log_start)
-            {
-                out::note(format!(
-                    "warning: topic {name} lacks the first records of this backup, because it begins after them; restore \
-                     them with --topic {} --as NEW",
-                    plan.topic.name
-                ));
-            }
+            warn_of_first_records(&plan, &marks);
         } else {
             let checked = admin.create_topic(NewTopic { dry_run: true, ..plan.new_topic() }).await;
             checked.with_context(|| format!("can't create topic {name}"))?;
@@ -419,6 +406,18 @@ fn explain_original(topic: &TopicFile, marks: &[PartitionOffsets]) {
         out::note(format!(
             "topic {name} is the one that was backed up; to recover its trimmed or expired records, restore \
              into another cluster, or with --topic {name} --as NEW"
+        ));
+    }
+}
+
+/// A restore only appends, so it can't add what is below an existing topic's start.
+fn warn_of_first_records(TopicPlan { name, topic, keeps_offsets, .. }: &TopicPlan, marks: &[PartitionOffsets]) {
+    let first = |has: &Extent| if *keeps_offsets { has.first_offset } else { 0 };
+    if topic.partitions.iter().zip(marks).any(|(has, marks)| has.records > 0 && first(has) < marks.log_start) {
+        out::note(format!(
+            "warning: topic {name} lacks the first records of this backup, because it begins after them; restore them \
+             with --topic {} --as NEW",
+            topic.name
         ));
     }
 }
