@@ -299,7 +299,7 @@ fn bombs_in_batches_are_refused() {
         let header = validate(&bomb, BatchLimits::HARD).expect("small, and nothing is decompressed");
         assert_eq!(header.codec(), codec);
         let error = validate_records(&bomb).expect_err("a bomb");
-        let max = decompressed_bytes_max(bomb.len() - BATCH_HEADER_BYTES);
+        let max = crate::SizeClass::Large.decompressed_bytes_max(bomb.len() - BATCH_HEADER_BYTES);
         assert_eq!(error, BatchError::Codec(CodecError::TooLarge { codec, max }));
         assert_eq!(error.code(), ErrorCode::BatchTooLarge);
     }

@@ -109,5 +109,5 @@ fn a_scan_ends_before_what_it_cannot_split() {
         assert_eq!(scan(&selection).run(&log[1..], Offset(2)), Err(Unscannable::Unsplittable));
     }
     let listed = scan(&selection.without_values()).run(&[huge], Offset(2)).expect("small without its value");
-    assert_eq!(decoded(&listed.batches)[0].record.value, Some("9437184".into()));
+    assert_eq!(decoded(&listed.batches)[0].record.value, Some("17825792".into()));
 }

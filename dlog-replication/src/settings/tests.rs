@@ -119,7 +119,10 @@ fn a_value_beyond_a_limit_reads_back_and_acts_as_the_limit() {
 #[test]
 fn only_what_does_not_act_as_given_has_a_note() {
     let notes = parsed(&["compression.type=lz4", "retention.ms=7d", "segment.ms=1h"]).notes();
-    assert_eq!(notes, config(&["compression.type=no effect: batches are stored as their producer compressed them"]));
+    assert_eq!(
+        notes,
+        config(&["compression.type=no effect: it is inactive until it is set again after the upgrade to 0.6"])
+    );
 }
 
 #[test]

@@ -165,6 +165,7 @@ mod tests {
     fn what_is_set_reads_back_as_the_topics_own_and_nothing_else_does() {
         let given = [
             ("cleanup.policy", ""),
+            ("compression.type", "producer"),
             ("max.message.bytes", "10485760"),
             ("retention.ms", "9223372036854775807"),
             ("segment.ms", "9223372036854775807"),
@@ -172,7 +173,6 @@ mod tests {
             ("local.retention.ms", "-2"),
             ("min.insync.replicas", "1"),
             ("leader.replication.throttled.replicas", ""),
-            ("compression.type", "producer"),
             ("message.downconversion.enable", "false"),
         ];
         let told = told(&given);
@@ -180,7 +180,7 @@ mod tests {
         assert_eq!(Vec::from_iter(own.map(|config| (config.name, config.value.as_str()))), given);
         assert!(told.iter().all(|config| !config.fixed));
         let is_explained = |name| told.iter().any(|config| config.name == name && config.documentation.is_some());
-        assert!(is_explained("compression.type") && !is_explained("retention.ms"));
+        assert!(is_explained("leader.replication.throttled.replicas") && !is_explained("retention.ms"));
     }
 
     #[test]

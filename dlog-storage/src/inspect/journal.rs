@@ -60,17 +60,13 @@ pub fn journal<D: Disk>(
     };
     let context = GroupContext { cluster, shard, generation };
     let mut at = FIRST_GROUP_AT;
-    while at < bytes.len() as u64 {
-        match group_at(context, &bytes, at) {
-            Some(copy) if copy.header.kind == GroupKind::Seal => {
-                report.sealed = report.numbers.is_some_and(|(_, last)| last == copy.header.number);
-                at += GROUP_ALIGN;
-            }
-            Some(copy) => {
-                report.take(path, &bytes, (context, &copy), visit);
-                at = copy.end();
-            }
-            None => at += GROUP_ALIGN,
+    while let Some(copy) = next_group(context, &bytes, at) {
+        if copy.header.kind == GroupKind::Seal {
+            report.sealed = report.numbers.is_some_and(|(_, last)| last == copy.header.number);
+            at = copy.header.position + GROUP_ALIGN;
+        } else {
+            report.take(path, &bytes, (context, &copy), visit);
+            at = copy.end();
         }
     }
     Ok(report)
@@ -123,21 +119,14 @@ impl JournalReport {
     }
 }
 
-/// An intact copy of the header and table of the group at `at`: the first copy, or else the one at
-/// the group's end.
-fn group_at(context: GroupContext, bytes: &Bytes, at: u64) -> Option<GroupCopy> {
-    let whole = |copy: &GroupCopy| copy.header.position == at && copy.end() <= bytes.len() as u64;
-    if let Some(copy) = GroupCopy::at_head(context, bytes, at).filter(whole) {
-        return Some(copy);
-    }
-    let ends = (at + GROUP_ALIGN..=bytes.len() as u64).step_by(GROUP_ALIGN as usize);
-    ends.map_while(|end| match GroupCopy::at_head(context, bytes, end - GROUP_ALIGN) {
-        // Another group begins here, so the group in question ends before it.
-        Some(_) if end - GROUP_ALIGN > at => None,
-        _ => Some(GroupCopy::at_tail(context, bytes, end)),
+/// An intact copy of the header and table of the first group from `at` on: the first copy, or else the
+/// one at the group's end. It looks at each block once, since most of a file may be unused.
+fn next_group(context: GroupContext, bytes: &Bytes, at: u64) -> Option<GroupCopy> {
+    let whole = |copy: &GroupCopy| copy.header.position >= at && copy.end() <= bytes.len() as u64;
+    (at + GROUP_ALIGN..=bytes.len() as u64).step_by(GROUP_ALIGN as usize).find_map(|end| {
+        let head = GroupCopy::at_head(context, bytes, end - GROUP_ALIGN).filter(whole);
+        head.or_else(|| GroupCopy::at_tail(context, bytes, end).filter(whole))
     })
-    .flatten()
-    .find(whole)
 }
 
 fn damage(path: &str, position: u64, bytes: u64, detail: String) -> Damage {

@@ -302,7 +302,7 @@ impl<D: Disk> Scanner<'_, D> {
     }
 }
 
-const ADVICE: &str = "nothing was changed; do not delete it, rebuild this node's replicas from their peers";
+const ADVICE: &str = "nothing was changed; do not delete it";
 
 /// Whether a copy proves that the group `expected` was synced.
 fn proves(copy: &GroupCopy, expected: u64) -> bool {

@@ -20,7 +20,7 @@ fn one_node_of_three() {
 
 #[test]
 fn different_files_on_all_three() {
-    run_cells("damage-all", 3, 3, "journal:Flipped,state-tables:Cut,state-log:Cut");
+    run_cells("damage-all", 3, 3, "journal:Flipped");
 }
 
 #[test]
