@@ -43,7 +43,7 @@ class Recovery(unittest.TestCase):
         cluster.kill("n1")
         send(idempotent, b"lost")
         for name in ("n2", "n3"):
-            del cluster.processes[cluster.kill(name)]
+            del cluster.processes[cluster.kill(name)], cluster.addresses[name], cluster.commands[name]
         command = [nodes.DLOG, "recover", "--data-dir", cluster.folder / "n1", "--accept-loss", "--yes"]
         subprocess.run(command, check=True, capture_output=True)
         cluster.start_again("n1")

@@ -338,6 +338,10 @@ impl World {
         if from >= clean_to && self.is_read_early(log, &progress, from, &read)? {
             return Ok(());
         }
+        if from < clean_to && read.next > progress.read_bound.max(self.checkers.of(log).log.end()) {
+            // It goes on into memory, where the checkers haven't looked yet. The reader asks again.
+            return Ok(());
+        }
         self.check_read(log, from, &read, clean_to).map_err(text)?;
         self.counts.batches_read += read.batches.len() as u64;
         self.note_of(replica, format_args!("reader {reader} read replica {replica} from {from} to {}", read.next));
