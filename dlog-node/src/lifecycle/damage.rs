@@ -30,8 +30,8 @@ pub fn ways_back(data_dir: &Path, name: &str) -> String {
     let remove = text::command("dlog node remove", &[name], "--force");
     format!(
         "keep this directory. If a majority of the nodes runs, replace this one: `{remove}`, and `dlog serve --join` \
-         on an empty directory. If not, try `dlog recover {dir} --accept-loss`. If that refuses, \
-         `dlog cluster backup DIR {dir}` saves every intact record"
+         on an empty directory. If not, try `dlog recover {dir} --accept-loss`, with --survivors if other nodes \
+         have their data too. If that refuses, `dlog cluster backup DIR {dir}` saves every intact record"
     )
 }
 

@@ -26,7 +26,8 @@ fn damaged(context: &NodeContext, status: &Status) -> Option<NodeTrouble> {
     let copy = || {
         format!(
             "stop the producers, and run `dlog cluster backup DIR --node {node} --topic NAME --with-unconfirmed`, \
-             `dlog topic delete NAME` and `dlog cluster restore DIR --keep-offsets`"
+             also for each other node that has a partition of the topic. If `dlog cluster restore DIR --check` then \
+             names no other gap, run `dlog topic delete NAME` and `dlog cluster restore DIR --keep-offsets`"
         )
     };
     let (detail, next) = if let Some(reason) = &status.stuck {
@@ -47,7 +48,10 @@ fn damaged(context: &NodeContext, status: &Status) -> Option<NodeTrouble> {
         let next = if !fault.lost {
             "wait; if it persists, start the nodes that are down, and check the disk".to_owned()
         } else if status.log.has_state() {
-            format!("{START} stop all nodes, and run `dlog recover`, which begins this log anew from its state")
+            format!(
+                "{START} stop all nodes, and run `dlog recover`, which begins this log anew from its state; name \
+                 all of them in --survivors"
+            )
         } else if status.progress.is_stopped {
             format!("{START} {}", copy())
         } else {
