@@ -1,4 +1,5 @@
-//! `dlog cluster backup --data-dir`: writes a backup from directories that may not start. It only reads them.
+//! `dlog cluster backup --data-dir`: writes a backup from the files of stopped nodes.
+//! It changes none of them.
 
 mod copying;
 mod remains;

@@ -213,7 +213,8 @@ fn inherited(mut before: LogChecks, log: LogId, action: Action, usable: &[Restor
         };
     }
     let replicas = usable.iter().filter(|it| it.state.log == log);
-    // Nothing tells the entries of a leader that never committed from older ones that were committed after it.
+    // A recovery prefers the highest term, even if its leader has committed nothing.
+    // Then a replica with a lower term keeps only what it knows to be committed.
     let in_vain = replicas.clone().map(|it| it.last.term).max().filter(|term| !before.log.has_term(*term));
     let last_committed = |it: &RestoredReplica| {
         let term_at = |index| {
