@@ -1,8 +1,10 @@
 //! Reads a data directory's files without writing, for `dlog inspect`. The node may be running and
 //! change its files at the same time, so files that look damaged are read again.
 
+mod folder;
 mod journal;
 mod log;
+mod readable;
 mod remains;
 
 pub use journal::{JournalReport, journal};

@@ -76,7 +76,11 @@ impl Disk for OsFolder {
     type File = OsFile;
 
     fn open(&self, path: &str) -> io::Result<OsFile> {
-        let file = OpenOptions::new().read(true).write(true).open(self.path(path)?)?;
+        let file = match OpenOptions::new().read(true).write(true).open(self.path(path)?) {
+            // A file system turns read-only after an error, and its records must still be saved.
+            Err(error) if error.kind() == io::ErrorKind::ReadOnlyFilesystem => File::open(self.path(path)?),
+            opened => opened,
+        }?;
         Ok(OsFile { file })
     }
 

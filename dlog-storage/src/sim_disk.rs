@@ -140,6 +140,11 @@ impl SimDisk {
         self.lock().failing_reads = count;
     }
 
+    /// Every read that includes this byte of a file fails (EIO).
+    pub fn make_unreadable(&self, path: &str, position: u64) {
+        self.lock().file_named(path).unreadable = Some(position);
+    }
+
     /// Sets the wall clock. It doesn't move between two calls.
     pub fn set_now(&self, now: TimestampMs) {
         self.lock().now = now.0;
@@ -389,8 +394,9 @@ fn inode(state: &mut State, number: u64) -> &mut Inode {
 fn found(state: &mut State, number: u64, bytes: usize, position: u64) -> io::Result<&[u8]> {
     state.stats.reads += 1;
     state.stats.read_bytes += bytes as u64;
-    if state.failing_reads > 0 {
-        state.failing_reads -= 1;
+    let is_hit = |at| (position..position + bytes as u64).contains(&at);
+    if state.failing_reads > 0 || inode(state, number).unreadable.is_some_and(is_hit) {
+        state.failing_reads = state.failing_reads.saturating_sub(1);
         return Err(io::Error::other("a simulated read error"));
     }
     let all = &inode(state, number).bytes;

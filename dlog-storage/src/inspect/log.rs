@@ -1,5 +1,6 @@
 //! Reads one replica's log from the checkpoint, the journal and the segments.
 
+use super::readable::Readable;
 use super::{Damage, FrameAt, Span, read_header};
 use crate::checkpoint::ReplicaCheckpoint;
 use crate::disk::{Disk, DiskFile};
@@ -16,7 +17,6 @@ use dlog_core::write::{DirectFrame, LogPoint, ReplicaWrite, WriteOp};
 use dlog_core::{ClusterId, Frame, FrameKind, LogId, LogIndex, Offset, ReplicaId, ShardId};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
-use std::io;
 
 /// How often a log is read again if its node writes a checkpoint at the same time.
 const TRIES: usize = 4;
@@ -345,9 +345,9 @@ fn read_direct<D: Disk>(
         offset: Some(header.base_offset),
         detail,
     };
-    let file = match disk.open(path) {
-        Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(Err(damaged("the file is missing".to_string()))),
-        file => file.map_err(|e| StorageError::io("open", path, e))?,
+    let file = match Readable::open(disk, path)? {
+        Ok(file) => file,
+        Err(why) => return Ok(Err(damaged(why))),
     };
     let read = file.read_vec(bytes, position).map_err(|e| StorageError::io("read", path, e))?;
     let frame = match Frame::decode(log, &Bytes::from(read)) {
@@ -376,12 +376,12 @@ fn scan_named<D: Disk>(
         offset: Some(segment.start.next_offset),
         detail,
     };
-    let file = match disk.open(path) {
-        Err(e) if e.kind() == io::ErrorKind::NotFound => {
-            damage.push(whole(0, segment.bytes, "the file is missing".to_string()));
+    let file = match Readable::open(disk, path)? {
+        Ok(file) => file,
+        Err(why) => {
+            damage.push(whole(0, segment.bytes, why));
             return Ok(());
         }
-        file => file.map_err(|e| StorageError::io("open", path, e))?,
     };
     let expected = SegmentHeader { identity: *identity, generation: segment.generation, start: segment.start };
     match read_header(&file, path)? {

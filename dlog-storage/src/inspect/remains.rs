@@ -1,11 +1,11 @@
 //! Finds the intact frames of a shard that may not start. It needs neither identity nor checkpoint.
 
+use super::folder::{files, scan_folder};
 use super::log::ReplicaPicture;
-use super::{FrameAt, Span, inspect_replica, journal, read_header, replica_pictures};
+use super::{FrameAt, inspect_replica, journal, replica_pictures};
 use crate::recovery::{ShardPaths, inspect_shard, list};
-use crate::segment::SegmentHeader;
-use crate::{Disk, DiskFile, LogIdentity, SegmentName, StorageError};
-use dlog_core::write::{LogPoint, ReplicaWrite, WriteOp};
+use crate::{Disk, LogIdentity, StorageError};
+use dlog_core::write::{ReplicaWrite, WriteOp};
 use dlog_core::{ClusterId, Frame, LogId, LogIndex, Offset, ReplicaId, ShardId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -129,45 +129,4 @@ pub fn segments<D: Disk>(
     visit: &mut dyn FnMut(FrameAt<'_>),
 ) -> Result<(), StorageError> {
     scan_folder(disk, &ShardPaths::new("", shard).replica(log, replica), log, from, visit)
-}
-
-struct SegmentFile {
-    name: SegmentName,
-    path: String,
-    header: Option<SegmentHeader>,
-}
-
-/// The segments in a folder, in the order in which they were begun.
-fn files<D: Disk>(disk: &D, dir: &str) -> Result<Vec<SegmentFile>, StorageError> {
-    let names =
-        list(disk, dir)?.into_iter().filter_map(|file| SegmentName::parse(&file).filter(|it| it.file() == file));
-    let mut files = Vec::from_iter(names.map(|name| {
-        let path = format!("{dir}/{}", name.file());
-        let header = disk.open(&path).ok().and_then(|file| read_header(&file, &path).ok()?.ok());
-        SegmentFile { name, path, header }
-    }));
-    files.sort_by_key(|file| (file.name.generation, file.name.first_index));
-    Ok(files)
-}
-
-fn scan_folder<D: Disk>(
-    disk: &D,
-    dir: &str,
-    log: LogId,
-    from: Offset,
-    visit: &mut dyn FnMut(FrameAt<'_>),
-) -> Result<(), StorageError> {
-    let files = files(disk, dir)?;
-    let first = files.iter().rposition(|file| file.header.is_some_and(|header| header.start.next_offset < from));
-    for (number, SegmentFile { name, path, header }) in files.iter().enumerate().skip(first.unwrap_or(0)) {
-        // A truncation leaves its frames in the file, and begins a later segment at their indexes.
-        let last =
-            files[number + 1..].iter().map(|later| later.name.first_index.previous()).min().unwrap_or(LogIndex::MAX);
-        let start =
-            header.map_or(LogPoint { index: name.first_index.previous(), ..LogPoint::default() }, |it| it.start);
-        let file = disk.open(path).map_err(|error| StorageError::io("open", path, error))?;
-        let end = file.len().map_err(|error| StorageError::io("read the length of", path, error))?;
-        Span { log, start, end, last }.scan(&file, path, &mut Vec::new(), visit)?;
-    }
-    Ok(())
 }

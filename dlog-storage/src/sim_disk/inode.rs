@@ -8,6 +8,8 @@ use std::collections::BTreeMap;
 /// Invariants: a sector is in at most one of `unsynced` and `lost`; sectors in neither are durable.
 #[derive(Clone, Default)]
 pub(super) struct Inode {
+    /// The position of a byte that can't be read.
+    pub(super) unreadable: Option<u64>,
     pub(super) bytes: Vec<u8>,
     /// Length at the last sync.
     pub(super) durable_len: u64,
