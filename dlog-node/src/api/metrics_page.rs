@@ -246,10 +246,8 @@ fn partition(samples: &mut Samples, catalogue: &Catalogue, handle: &ReplicaHandl
     let whole = [
         (families::LEADER, u64::from(progress.role == Role::Leader)),
         (families::TERM, progress.term.0),
-        (families::HIGH_WATERMARK, progress.high_watermark.0),
         (families::LOG_START, log_start.0),
         (families::LOG_END, progress.log_end.0),
-        (families::LAG, progress.high_watermark.0.saturating_sub(progress.durable_bound.0)),
         (families::SIZE, reader.map_or(0, |reader| reader.bytes())),
         (families::READ_RECORDS, handle.reads.records.get()),
         (families::READ_BYTES, handle.reads.bytes.get()),
@@ -257,6 +255,13 @@ fn partition(samples: &mut Samples, catalogue: &Catalogue, handle: &ReplicaHandl
     for (family, value) in whole {
         samples.add(family, labels.clone(), Value::Whole(value));
     }
+    if progress.is_stopped {
+        // It doesn't know its high watermark, and a lag of 0 would look fine.
+        return;
+    }
+    let lag = progress.high_watermark.0.saturating_sub(progress.durable_bound.0);
+    samples.add(families::HIGH_WATERMARK, labels.clone(), Value::Whole(progress.high_watermark.0));
+    samples.add(families::LAG, labels.clone(), Value::Whole(lag));
     if lookup::table_of(catalogue, handle.log).is_some() {
         let indexed_to = handle.indexed.borrow().map_or(log_start, |coverage| coverage.indexed_to);
         samples.add(

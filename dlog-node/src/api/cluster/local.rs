@@ -140,11 +140,11 @@ pub async fn positions(
         return Err(invalid_argument(format!("coordinator is {coordinator}, 0 to {} are allowed", COORDINATORS - 1)));
     }
     let (catalogue, log) = (context.catalogue(), log_of(coordinator));
-    let Some(handle) = context.find_replica(log) else {
-        // The log doesn't exist before the first group does.
-        let only_on = catalogue.partition_of_log(log).map(|info| nodes_of(&catalogue, info)).unwrap_or_default();
-        return Ok(v1::LocalPositionsResponse { positions: Vec::new(), only_on });
-    };
+    let handle = context.find_replica(log);
+    // The state of a replica that can't start may be old. The log doesn't exist before the first group does.
+    let lacked = catalogue.partition_of_log(log).filter(|_| handle.as_ref().is_none_or(|it| it.progress().is_stopped));
+    let only_on = lacked.map(|info| nodes_of(&catalogue, info)).unwrap_or_default();
+    let Some(handle) = handle else { return Ok(v1::LocalPositionsResponse { positions: Vec::new(), only_on }) };
     let (state, caller) = (context.groups.states.of(handle.replica), caller.clone());
     let read = move || {
         let seen = committed_offsets::of_all_groups(&*state).into_iter().filter_map(|(group, (topic, index), at)| {
@@ -156,7 +156,7 @@ pub async fn positions(
         page(seen.collect(), after.as_ref())
     };
     let positions = tokio::task::spawn_blocking(read).await.map_err(|_| shutting_down())?;
-    Ok(v1::LocalPositionsResponse { positions, only_on: Vec::new() })
+    Ok(v1::LocalPositionsResponse { positions, only_on })
 }
 
 /// The first positions that follow `after`.

@@ -108,6 +108,7 @@ impl PartitionBackup {
     async fn salvage(&mut self, file: &mut BatchWriter, skipped: &mut Vec<Range<u64>>) -> anyhow::Result<Vec<Missing>> {
         let Some(held) = &self.origin.held else { return Ok(Vec::new()) };
         let (survivor, partition, mut missing) = (Arc::clone(&held.survivor), self.known.partition, Vec::new());
+        let local_start = held.local.replica.as_ref().map_or(0, |replica| replica.local_start);
         let mut request = SalvageRequest {
             topic: Some((&TopicRef::Id(self.origin.replicas.id)).into()),
             partition,
@@ -122,9 +123,12 @@ impl PartitionBackup {
                 break;
             } else if part.is_unreadable {
                 skipped.push(offsets.clone());
-                missing.push(
-                    self.skip(Damage { offsets, cause: "they aren't intact on the node's disk".to_owned() }).await?,
-                );
+                let cause = if offsets.start < local_start {
+                    "the node's replica is damaged; if the topic is tiered, the object store has its older records"
+                } else {
+                    "they aren't intact on the node's disk"
+                };
+                missing.push(self.skip(Damage { offsets, cause: cause.to_owned() }).await?);
             } else if part.has_undecided {
                 let gap = Gap { partition, why: Why::OpenTransaction, offsets: Some(offsets) };
                 missing.push(Missing {

@@ -98,8 +98,8 @@ impl Survivor {
             let count = lacking.len();
             let (name, holders) = (&self.name, selection::list(&Vec::from_iter(holders)));
             let detail = format!(
-                "{name} has no replica of {count} of the {COORDINATORS} logs that keep committed offsets; they are \
-                 on {holders}"
+                "{name} has no working replica of {count} of the {COORDINATORS} logs that keep committed offsets and \
+                 queues; they are on {holders}"
             );
             Missing { subject: "groups".to_owned(), why: Why::NotHeld, detail }
         });
