@@ -14,6 +14,8 @@ const LOOK_EVERY: Duration = Duration::from_secs(2);
 const REPLICAS_PER_LOOK: usize = 64;
 /// All of the state store is read once an hour.
 const LOOKS_PER_STATE_CHECK: usize = 1800;
+/// A damaged one is read twice a minute, since RocksDB may have replaced the file.
+const LOOKS_PER_RECHECK: usize = 15;
 /// How long health tells of saved files. The program that removed them will run again.
 const REPORTED_FOR: Duration = Duration::from_secs(24 * 3600);
 const NEXT: &str =
@@ -73,8 +75,11 @@ fn look_once(context: &NodeContext, disk: &OsDisk, look: usize) -> (Vec<String>,
 /// Notes damage that would stop the next start.
 fn check_state(context: &NodeContext, look: usize) {
     let known = || context.replicas.state_damaged.lock().expect("no holder panics");
-    let (database, reads_all) =
-        (&context.groups.states.database, (look + 1).is_multiple_of(LOOKS_PER_STATE_CHECK) || known().is_some());
+    let (database, is_damaged) = (&context.groups.states.database, known().is_some());
+    let reads_all = (look + 1).is_multiple_of(if is_damaged { LOOKS_PER_RECHECK } else { LOOKS_PER_STATE_CHECK });
+    if is_damaged && !reads_all {
+        return;
+    }
     let checked = if reads_all { database.check() } else { database.check_names() };
     *known() = checked.err().map(|error| NodeTrouble {
         code: "state_damaged".into(),

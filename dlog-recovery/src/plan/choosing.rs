@@ -10,6 +10,7 @@ use dlog_groups::committed_offsets;
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::recovery::{Remaining, SKIPPED_IDS};
 use dlog_replication::catalogue::{PartitionInfo, REPLICAS_DEFAULT, TopicInfo};
+use dlog_replication::quorum::majority;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A log whose end is unknown goes on at this offset times the number of recoveries.
@@ -34,7 +35,7 @@ impl<'a> Candidates<'a> {
         let intact = self.0.iter().filter(|it| it.damage.is_none() && counts(it.id()));
         let ids = BTreeSet::from_iter(intact.clone().map(|it| it.id()));
         let is_majority =
-            |voters: &BTreeSet<_>| voters.is_empty() || 2 * voters.intersection(&ids).count() > voters.len();
+            |voters: &BTreeSet<_>| voters.is_empty() || voters.intersection(&ids).count() >= majority(voters.len());
         let is_quorum = |it: Membership| is_majority(&it.voters) && is_majority(&it.voters_outgoing);
         (!ids.is_empty() && intact.flat_map(|it| it.memberships()).all(is_quorum)).then(|| ids.into_iter().collect())
     }

@@ -16,7 +16,9 @@ pub enum Refusal {
         "the report of {0} was made with other --survivors, --gap, --rolled-back or --discard; run the same command on every survivor, and copy the reports again"
     )]
     OtherChoices(String),
-    #[error("the reports are not those of one cluster's survivors")]
+    #[error(
+        "the reports are not those of one cluster's survivors; check --data-dir on each, and run the command again with an empty folder for --reports"
+    )]
     OtherNodes,
     #[error("no survivor can read the cluster's metadata; {BACKUP}")]
     NoCatalogue,

@@ -159,6 +159,11 @@ impl Nodes {
         self.by_id.values().filter(|info| info.state == NodeState::Removed)
     }
 
+    /// The number of nodes, with those that were removed.
+    pub(crate) fn count_ever(&self) -> usize {
+        self.by_id.len()
+    }
+
     /// The node, even if it was removed.
     pub(crate) fn ever(&self, node: NodeId) -> Option<&NodeInfo> {
         self.by_id.get(&node)

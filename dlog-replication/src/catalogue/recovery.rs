@@ -52,7 +52,7 @@ impl Catalogue {
 
     /// How many nodes the cluster has had. One that is left alone has not chosen a single copy by mistake.
     pub fn nodes_ever(&self) -> usize {
-        self.nodes().len() + self.removed_nodes().count()
+        self.nodes.count_ever()
     }
 
     /// # Errors

@@ -8,6 +8,7 @@ mod show;
 use anyhow::Context;
 use directory::Directory;
 use dlog_recovery::{Choices, GAP_DEFAULT, GAP_MAX, Plan, Report};
+use dlog_tools::cli::args::Confirm;
 use dlog_tools::cli::{Output, confirm, runtime};
 use dlog_tools::format::exit::{Exit, ExitError};
 use show::Outcome;
@@ -25,9 +26,8 @@ pub struct RecoverArgs {
     /// Accept that all other nodes are gone for good, with whatever only they had
     #[arg(long, required_unless_present_any = ["dry_run", "cancel"])]
     accept_loss: bool,
-    /// Don't ask for confirmation
-    #[arg(long, short)]
-    yes: bool,
+    #[command(flatten)]
+    confirm: Confirm,
     /// Show the plan, without carrying it out
     #[arg(long)]
     dry_run: bool,
@@ -57,7 +57,7 @@ pub struct RecoverArgs {
 }
 
 pub fn run(args: RecoverArgs) -> anyhow::Result<Exit> {
-    if !(args.yes || args.dry_run || args.cancel) {
+    if !(args.confirm.yes || args.dry_run || args.cancel) {
         confirm::check_terminal("recover", "dlog recover --data-dir DIR --accept-loss --yes")?;
     }
     runtime::run(async {
@@ -139,7 +139,7 @@ async fn carry_out(args: &RecoverArgs, directory: &Directory, reports: &[Report]
     if args.dry_run {
         return Ok(Outcome::Planned(plan));
     }
-    if !args.yes {
+    if !args.confirm.yes {
         confirm::agreed("This can't be undone. Recover?").await?;
     }
     directory.freeze(&reports[0])?;

@@ -8,7 +8,6 @@ use dlog_recovery::recoveries_before;
 use dlog_recovery::salvage::Salvage;
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::{REPLICAS_DEFAULT, TopicInfo};
-use dlog_replication::settings::Setting;
 use dlog_storage::inspect::ShardRemains;
 use dlog_storage::{OsDisk, identity};
 use dlog_tools::cli::backup::TopicFile;
@@ -124,12 +123,9 @@ impl Remains {
             ..TopicFile::default()
         };
         let named = |info: &TopicInfo| {
-            let mut config = info.settings.listed(catalogue.level());
             // A restored topic is no mirror.
-            config.retain(|key, _| {
-                !copy::SETTINGS.contains(&key.as_str())
-                    && Setting::named(key).is_ok_and(|it| info.settings.own(it).is_some())
-            });
+            let own = info.settings.all_own().filter(|(setting, _)| !copy::SETTINGS.contains(&setting.name));
+            let config = own.map(|(setting, value)| (setting.name.to_owned(), value)).collect();
             let topic = TopicFile {
                 name: info.name.to_string(),
                 id: info.topic.0,

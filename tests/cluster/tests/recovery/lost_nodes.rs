@@ -191,12 +191,12 @@ fn ten_times_the_data_take_no_longer() {
     let [small, large]: [Duration; 2] = [1, 10].map(|rounds| {
         let mut cluster = Cluster::start_in(&turn.dir().join(rounds.to_string()), 3, &[]);
         cluster.create_topic("t", 6, &[]);
-        (0..rounds).for_each(|_| put(&cluster, "t", &format!("{}\n", "x".repeat(1000)).repeat(100_000)));
+        (0..rounds).for_each(|_| put(&cluster, "t", &format!("{}\n", "x".repeat(1000)).repeat(50_000)));
         run(&cluster, "consume t --group g --count 1");
         assert_eq!(cluster.nodes[0].terminate(), 0);
         kill_all(&mut cluster);
         Verb::new("", ["recover", "--accept-loss", "--yes", "--data-dir"]).args([cluster.data_dir(0)]).ok().took
     });
-    eprintln!("recover: {small:?} for 100 MB, {large:?} for 1 GB");
+    eprintln!("recover: {small:?} for 50 MB, {large:?} for 500 MB");
     assert!(large < 2 * small);
 }

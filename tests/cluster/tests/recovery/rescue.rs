@@ -3,7 +3,7 @@
 use super::{flip, in_segment, kill_all, offsets, put, recover, restored, start, values};
 use crate::gaps::run;
 use crate::transactions::Writer;
-use dlog_cluster_tests::{Cluster, Ran, Turn, Verb};
+use dlog_cluster_tests::{Cluster, Ran, Scrape, Turn, Verb, wait};
 use std::path::Path;
 
 /// Batches of this size go to their segment and not to the journal, so a start after a kill needs them.
@@ -49,6 +49,9 @@ fn replicas_that_cannot_start_are_saved_and_mend_each_other() {
     back_up(&cluster, &alone, "--node n1 --with-unconfirmed").expect_code(0);
     assert_eq!(offsets(&restored(&alone), "t"), Vec::from_iter((0..3).chain(4..7)));
     cluster.dlog(["consume", "t", "--node", "n1", "--timeout", "2s"]).run().expect_code(1);
+    let metrics = Scrape::of(&cluster.nodes[0]);
+    let has = |name| metrics.series().any(|series| series.starts_with(name) && series.contains("topic=\"t\""));
+    assert!(has("dlog_partition_log_end") && !has("dlog_partition_lag_records"));
 
     start(&mut cluster, &[1, 2]);
     cluster.wait_healthy();
@@ -122,4 +125,35 @@ fn unconfirmed_records_are_saved_on_request_and_aborted_ones_never() {
         assert_eq!(values(&second, "t"), ["committed", "last"]);
         assert_eq!(values(&second, "table"), ["new", "last-value"]);
     }
+}
+
+#[test]
+fn the_only_copy_is_damaged_in_a_topic_on_three_nodes() {
+    let turn = Turn::take("rescue-spread");
+    let (mut cluster, copy) = (Cluster::start(&turn, 3), turn.dir().join("copy"));
+    cluster.create_topic("t", 3, &["--replicas", "1"]);
+    let mut all = Vec::from_iter((0..9).map(|number| format!("value-{number}")));
+    for (number, value) in all.iter().enumerate() {
+        let partition = (number / 3).to_string();
+        cluster.dlog(["produce", "t", "--compression", "none", "--partition", &partition]).stdin(value.as_str()).ok();
+    }
+    let holder = cluster.index_of(&cluster.leader_of("t", 0));
+    assert_eq!(cluster.nodes[holder].terminate(), 0);
+    flip(in_segment(cluster.data_dir(holder), &all.remove(1)));
+    cluster.restart(holder);
+    wait::until("health gives the advice", wait::LONG, || {
+        cluster.dlog(["cluster", "health"]).run().text().contains("also for each other node").then_some(())
+    });
+    for node in 0..3 {
+        let saved = back_up(&cluster, &copy, &format!("--node n{} --topic t --with-unconfirmed", node + 1));
+        saved.expect_code((node == holder).into());
+    }
+    let checked = cluster.dlog(["cluster", "restore", "--check", "-o", "json"]).args([&copy]).run();
+    assert_eq!(checked.json()["may_be_missing"].as_array().map(Vec::len), Some(1), "{checked}");
+    run(&cluster, "topic delete t --yes");
+    cluster.dlog(["cluster", "restore", "--keep-offsets"]).args([&copy]).ok();
+    let mut found = values(&cluster, "t");
+    found.sort();
+    assert_eq!(found, all);
+    cluster.wait_healthy();
 }

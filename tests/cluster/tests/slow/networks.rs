@@ -89,3 +89,28 @@ fn serves_all_clients(network: &Network) {
     }
     machines.finish();
 }
+
+#[test]
+fn a_recovery_under_host_names() {
+    if !hosts::enter("slow::networks::a_recovery_under_host_names") {
+        return;
+    }
+    let mut machines = Machines::new(Names::Debian);
+    let certs = machines.certificates("n1=db1:7412,n2=db2:7412,n3=db3:7412");
+    let clients = Clients { server: "db1:7411", certs: Some(&certs) };
+    (1..=3).for_each(|node| machines.start(node, &format!("--config certs/n{node}/dlog.toml")));
+    machines.wait_ready();
+    clients.dlog("topic create t --partitions 1").ok();
+    clients.dlog("cluster health --wait").ok();
+    clients.dlog("produce t --acks all").stdin("before").ok();
+    let recover = "recover --data-dir data-1 --accept-loss --yes";
+    machines.stop(1);
+    machines.run(1, recover).expect_code(11).expect_says(&["answers"]);
+    (2..=3).for_each(|node| machines.stop(node));
+    machines.run(1, recover).expect_code(0);
+    machines.start(1, "--config certs/n1/dlog.toml");
+    machines.wait_ready();
+    clients.dlog("produce t").stdin("after").ok();
+    assert_eq!(clients.dlog("consume t").ok().text(), "before\nafter\n");
+    machines.finish();
+}

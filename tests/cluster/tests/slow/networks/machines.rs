@@ -2,7 +2,7 @@
 //! engine of containers does that.
 
 use dlog_cluster_tests::process::Process;
-use dlog_cluster_tests::{Hosts, Turn, Verb, binary, hosts, verb, wait};
+use dlog_cluster_tests::{Hosts, Ran, Turn, Verb, binary, hosts, verb, wait};
 use rustix::process::Signal;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -76,6 +76,12 @@ impl Machines {
         let mut command = verb::command_behind(&self.prefix(machine), &self.binary, "");
         let log = self.turn.dir().join(format!("n{machine}.stderr"));
         self.nodes.insert(machine, Process::start(command.arg("serve").args(flags.split_whitespace()), &log));
+    }
+
+    /// Runs another command of `dlog` there.
+    pub fn run(&self, machine: usize, line: &str) -> Ran {
+        let prefix = self.prefix(machine);
+        Verb::of(prefix[0].as_ref(), "", &prefix[1..]).args([&self.binary]).args(line.split(' ')).run()
     }
 
     pub fn wait_ready(&mut self) {
