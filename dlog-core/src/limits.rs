@@ -284,7 +284,7 @@ pub const JOURNAL_GROUP_BYTES_TARGET: usize = 8 * MIB;
 /// Bytes of the first journal file of a new shard. It is small because the node fills it with zeros
 /// while it starts.
 pub const JOURNAL_FIRST_FILE_BYTES: u64 = 32 * MIB as u64;
-/// Bytes of every further journal file. Each is filled with zeros once, in the background. With
+/// Bytes of every further journal file. Under small writes it is first filled with zeros. With
 /// larger files, checkpoints are rarer.
 pub const JOURNAL_FILE_BYTES: u64 = 64 * MIB as u64;
 /// The largest producer table, in bytes, that is stored in the checkpoint itself; it has about 80
@@ -292,10 +292,9 @@ pub const JOURNAL_FILE_BYTES: u64 = 64 * MIB as u64;
 /// keeps such tables in memory. A larger table has its own file, which is written again only if the
 /// table changed.
 pub const CHECKPOINT_TABLE_BYTES_MAX: usize = 16 * KIB;
-/// Unsynced bytes of a log's segments at which they are synced, without waiting for a checkpoint.
-/// Acks wait during such a sync, some 3 ms with this value. A smaller one costs more syncs, so
-/// only a shard with a light load syncs earlier.
-pub const SEGMENT_UNSYNCED_BYTES_MAX: u64 = 2 * MIB as u64;
+/// Unsynced bytes of a log's segments at which they are synced without a pause. Acks wait during such
+/// a sync, so the paced ones take a sixteenth to a half of this, depending on the load.
+pub const SEGMENT_UNSYNCED_BYTES_MAX: u64 = 4 * MIB as u64;
 /// Unsynced bytes of all logs of a shard together. Above this, the shard syncs the log that was
 /// written to longest ago, which bounds the work of a checkpoint. A smaller value costs more syncs
 /// if there are many logs: with a thousand logs and evenly distributed writes, each is synced once

@@ -14,7 +14,6 @@ pub mod heartbeats;
 pub mod inbox;
 pub mod outbox;
 mod queue;
-pub mod rate_limit;
 pub mod read;
 pub mod read_thread;
 pub mod repair;
@@ -68,6 +67,11 @@ impl ShardHandle {
         self.inbox.send(ShardMessage::RefreshStatus { only, done });
         let _ = tokio::time::timeout(CHECK_TIMEOUT, looked).await;
     }
+}
+
+/// The share of its usual rate that background work may have on the disk of these shards.
+pub fn background_share(shards: &[ShardHandle]) -> f64 {
+    shards.iter().map(|shard| shard.disk_health.load().background).fold(1.0, f64::min)
 }
 
 pub use dlog_shard::shard_of;

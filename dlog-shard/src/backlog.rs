@@ -1,7 +1,11 @@
 //! [`Backlog`]: how far a flusher is behind its committer.
 
+use crate::disk_load::Effort;
+use dlog_core::GroupNumber;
 use dlog_core::limits::SHARD_UNSYNCED_BYTES_STOP;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::SeqCst};
+use std::time::Duration;
 
 /// How much a flusher still has to do for durable groups. The flusher and its committer share it
 /// across threads, without waiting.
@@ -15,13 +19,19 @@ pub struct Backlog {
     /// Segments can't be written because the disk is full.
     is_stuck: AtomicBool,
     owes_removal: AtomicBool,
+    /// The flusher makes no pauses: the journal is nearly full, or acks use another disk.
+    is_unpaced: AtomicBool,
+    /// The last group that is in the segments.
+    written: AtomicU64,
+    /// The flusher's syncs that the committer hasn't seen yet.
+    effort: Mutex<Effort>,
 }
 
 impl Backlog {
     /// Makes an empty backlog. The next group waits if `unwritten_max` bytes or more are unwritten.
     pub fn new(unwritten_max: usize) -> Backlog {
-        let (unwritten, unsynced, is_stuck, owes_removal) = Default::default();
-        Backlog { unwritten_max, unwritten, unsynced, is_stuck, owes_removal }
+        let (unwritten, unsynced, is_stuck, owes_removal, is_unpaced, written, effort) = Default::default();
+        Backlog { unwritten_max, unwritten, unsynced, is_stuck, owes_removal, is_unpaced, written, effort }
     }
 
     /// Whether the next group has to wait. Without a bound for unsynced bytes a disk that is too
@@ -48,6 +58,37 @@ impl Backlog {
     /// Sets the number of unsynced bytes. True if the next group may have waited for that.
     pub(crate) fn set_unsynced(&self, bytes: u64) -> bool {
         self.unsynced.swap(bytes, SeqCst) >= SHARD_UNSYNCED_BYTES_STOP && bytes < SHARD_UNSYNCED_BYTES_STOP
+    }
+
+    pub(crate) fn unsynced(&self) -> u64 {
+        self.unsynced.load(SeqCst)
+    }
+
+    pub(crate) fn is_unpaced(&self) -> bool {
+        self.is_unpaced.load(SeqCst)
+    }
+
+    pub(crate) fn set_unpaced(&self, is_unpaced: bool) {
+        self.is_unpaced.store(is_unpaced, SeqCst);
+    }
+
+    pub(crate) fn written(&self) -> GroupNumber {
+        GroupNumber(self.written.load(SeqCst))
+    }
+
+    pub(crate) fn set_written(&self, group: GroupNumber) {
+        self.written.store(group.0, SeqCst);
+    }
+
+    pub(crate) fn note_sync(&self, bytes: u64, took: Duration) {
+        self.effort.lock().expect("no holder panics").note(bytes, took);
+    }
+
+    pub(crate) fn take_effort(&self, fastest_sync: Duration) -> Effort {
+        std::mem::replace(
+            &mut self.effort.lock().expect("no holder panics"),
+            Effort { fastest_sync, ..Effort::default() },
+        )
     }
 
     pub(crate) fn set_stuck(&self, is_stuck: bool) {

@@ -1,23 +1,30 @@
 //! [`Committer`]: makes the writes of a shard's replicas durable, one group and one sync at a time.
 //!
-//! The committer never waits for a group to fill: a group has the writes that queued during the
-//! last sync, or a fair part of them. A turn commits at most one group, and reports it before it does
+//! A group has the writes that queued during the last sync, or a fair part of them. Only a disk that
+//! is short of bytes makes writes wait for more (`committer/budget.rs`).
+//!
+//! A turn commits at most one group, and reports it before it does
 //! anything else. If a sync fails, the process ends, because the disk may have lost any unsynced byte.
 
+mod budget;
 mod held;
+mod options;
 mod pace;
 mod queue;
 
 use crate::message::{CommitterMessage, FlusherMessage, FlusherReport, ProducerTable, SegmentCommand};
 use crate::room::Room;
-use crate::{Backlog, Next, Work};
+use crate::{Backlog, DiskLoad, Next, Work};
+use budget::Budget;
+pub use budget::BudgetOptions;
 use dlog_consensus::WriteId;
 use dlog_core::mutants::{self, Mutant};
-use dlog_core::{MonotonicTime, ReplicaId, Space, limits};
+use dlog_core::{MonotonicTime, ReplicaId, Space};
 use dlog_storage::{
     ClosedSegments, Disk, DurableGroup, GroupNumber, JournalSide, SpaceKeeper, StorageError, StoreStats,
 };
 use held::Held;
+pub use options::CommitterOptions;
 use pace::Pace;
 use queue::{Batch, WriteQueue};
 use std::collections::BTreeMap;
@@ -36,49 +43,6 @@ const IDLE_BEFORE_CHECKPOINT: Duration = Duration::from_millis(800);
 const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause before the next try of a checkpoint that found the disk full.
 const RETRY_CHECKPOINT: Duration = Duration::from_secs(1);
-
-/// Sizes and times that depend on those of the files.
-#[derive(Clone, Copy, Debug)]
-pub struct CommitterOptions {
-    /// Bytes at which no more writes are collected for a group.
-    pub group_bytes: usize,
-    /// How long a group should take while quiet logs are written, and its least bytes for that.
-    pub short_group_time: Duration,
-    pub short_group_bytes: usize,
-    /// Durable groups go to the flusher once they have this many bytes for each of their logs.
-    pub held_log_bytes: usize,
-    /// They go sooner at this many bytes, or after this time.
-    pub held_bytes_max: usize,
-    pub held_for: Duration,
-    /// Bytes of the next journal file, or of ballast, that are written in one slice of idle time.
-    pub slice_bytes: u64,
-    /// While files below log starts wait for it, a checkpoint is made this often though no other
-    /// reason asks for one.
-    pub removal_every: Duration,
-    /// How long after a start the node begins to make ballast. Other work comes first.
-    pub ballast_after: Duration,
-    /// How long after a compaction the journal's files are replaced, since they may hold removed
-    /// values. This also bounds how often new files are filled with zeros.
-    pub erase_after: Duration,
-}
-
-impl Default for CommitterOptions {
-    fn default() -> CommitterOptions {
-        CommitterOptions {
-            group_bytes: limits::JOURNAL_GROUP_BYTES_TARGET,
-            short_group_time: Duration::from_millis(5),
-            short_group_bytes: 1 << 20,
-            held_log_bytes: 256 << 10,
-            // Acks stop at the whole bound.
-            held_bytes_max: limits::SEGMENTS_BEHIND_BYTES_MAX / 2,
-            held_for: Duration::from_millis(200),
-            slice_bytes: 256 << 10,
-            removal_every: Duration::from_secs(5),
-            ballast_after: Duration::from_secs(5),
-            erase_after: Duration::from_secs(300),
-        }
-    }
-}
 
 /// What surrounds a committer.
 pub trait CommitterPort {
@@ -122,6 +86,8 @@ pub enum CommitterOutput {
     WantsProducers,
     /// The free room on the disk, for the replicas.
     Room(Space),
+    /// The load of the disk, about once a second.
+    Load(DiskLoad),
     /// A group waits, because the disk has no room for it.
     NoRoom(StorageError),
     /// A checkpoint was made.
@@ -187,6 +153,7 @@ pub struct Committer<D: Disk> {
     options: CommitterOptions,
     queue: WriteQueue,
     pace: Pace,
+    budget: Budget,
     barrier: Option<Barrier>,
     held: Held,
     unsealed: bool,
@@ -224,6 +191,7 @@ impl<D: Disk> Committer<D> {
             options,
             queue: WriteQueue::default(),
             pace: Pace::new(options, now),
+            budget: Budget::new(options.budget, now),
             barrier: None,
             held: Held::default(),
             unsealed: false,
@@ -253,7 +221,9 @@ impl<D: Disk> Committer<D> {
         if self.closed {
             return Ok(Next::Never);
         }
-        if self.pauses && !came && !self.waits {
+        let is_gathering = self.queue.gathered().is_some();
+        let round_pause = self.follow_budget(now, port);
+        if self.pauses && !came && !self.waits && !is_gathering {
             self.idle(now, port)?;
         }
         let group = self.commit_group(now, port)?;
@@ -266,6 +236,8 @@ impl<D: Disk> Committer<D> {
         if is_reached || matches!(group, Group::NoRoom | Group::Empty) {
             self.pass_barrier(port);
         }
+        let is_short = group == Group::NoRoom || self.journal.is_short_of(self.backlog.unsynced());
+        self.backlog.set_unpaced(is_short || self.options.budget.has_journal_disk);
         self.ask_for_checkpoint(now, false, port);
         self.look_at_room(now, port)?;
         self.pauses = group != Group::Durable || (self.queue.is_empty() && self.barrier.is_none());
@@ -280,11 +252,31 @@ impl<D: Disk> Committer<D> {
             Group::NoRoom => port.send(CommitterOutput::Waits(Work::NoRoom)),
             Group::Durable | Group::Empty => {}
         }
+        if let Some(pause) = round_pause {
+            return Ok(Next::After(pause.saturating_sub(port.now().since(now))));
+        }
         Ok(Next::After(match () {
             () if self.unsealed || !self.held.is_empty() => IDLE_BEFORE_SEAL,
             () if self.preparing || self.room.wants_ballast(now) => PREPARE_EVERY,
             () => IDLE_CHECK_INTERVAL,
         }))
+    }
+
+    /// Chooses how logs are written. Returns how long gathered writes still wait, if any do.
+    fn follow_budget(&mut self, now: MonotonicTime, port: &mut impl CommitterPort) -> Option<Duration> {
+        self.journal.note_written(self.backlog.written());
+        if self.budget.has_window_ended(now) {
+            let flusher = self.backlog.take_effort(self.pace.fastest_sync);
+            let load = self.budget.end_window(now, flusher, |it| self.journal.can_write_once(it));
+            self.journal.write_once(self.budget.once.clone());
+            port.send(CommitterOutput::Load(load));
+        }
+        let pause = self.budget.round_pause(now, self.queue.gathered()?);
+        if pause.is_zero() || self.barrier.is_some() {
+            self.queue.release();
+            return None;
+        }
+        Some(pause)
     }
 
     /// The journal's sizes.
@@ -321,8 +313,9 @@ impl<D: Disk> Committer<D> {
             }
             CommitterMessage::Writes { writes, received, since } => {
                 (self.dirty, self.idle_since) = (true, None);
-                writes.iter().for_each(|(_, write)| self.pace.note_write(write));
-                self.queue.push(writes, received, since);
+                let once = &self.budget.once;
+                writes.iter().for_each(|(_, write)| self.pace.note_write(write, once.contains(&write.replica)));
+                self.queue.push(writes, received, since, once);
             }
             CommitterMessage::Producers(tables) => self.barrier = Some(Barrier::Checkpoint(tables, self.queue.mark())),
             CommitterMessage::Awaited => self.hand_on(port),
@@ -415,6 +408,9 @@ impl<D: Disk> Committer<D> {
         // If a replica has several writes, only the last is reported.
         let mut last = BTreeMap::from_iter(writes.iter().zip(&tickets).map(|(write, it)| (write.replica, it.id)));
         let synced = writes.iter().any(|write| !write.ops.is_empty());
+        for (write, ticket) in writes.iter().zip(&tickets).filter(|(_, ticket)| ticket.weight.frames > 0) {
+            self.budget.note_write(write.replica, ticket.weight.bytes);
+        }
         port.send(CommitterOutput::Begins(Work::JournalSync));
         let began = port.now();
         let group = match self.journal.commit_from(&mut writes) {
@@ -446,7 +442,9 @@ impl<D: Disk> Committer<D> {
             self.pace.note_group(weight.bytes, port.now().since(began));
             self.unsealed = true;
             port.send(CommitterOutput::Begins(Work::JournalFile));
-            StorageError::or_if_full(self.journal.keep_up(), ())?;
+            let zeros = StorageError::or_if_full(self.journal.keep_up(), 0)?;
+            self.budget.effort.fastest_sync = self.pace.fastest_sync;
+            self.budget.effort.note(weight.bytes as u64 + zeros, port.now().since(began));
         }
         Ok(Group::Durable)
     }
@@ -476,8 +474,8 @@ impl<D: Disk> Committer<D> {
     fn pass_barrier(&mut self, port: &mut impl CommitterPort) {
         match self.barrier.take() {
             Some(Barrier::Checkpoint(tables, _)) => {
-                self.journal.note_tables(&tables);
-                self.flush(FlusherMessage::Checkpoint(tables), port);
+                let start = self.journal.note_tables(tables);
+                self.flush(FlusherMessage::Checkpoint(start), port);
             }
             Some(Barrier::Stop(tables)) => self.flush(FlusherMessage::Stop(tables), port),
             None => {}
@@ -489,6 +487,10 @@ impl<D: Disk> Committer<D> {
         let was_sealed = !std::mem::take(&mut self.unsealed);
         if !was_sealed {
             self.journal.seal()?;
+        }
+        if self.budget.is_disk_short() {
+            // This is only a gap between two groups.
+            return Ok(());
         }
         port.send(CommitterOutput::Begins(Work::JournalFile));
         // On a full disk, the next file is prepared only when it is needed. Until then, checkpoints

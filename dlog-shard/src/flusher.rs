@@ -4,6 +4,8 @@
 //! No ack waits for the flusher, unless it falls far behind ([`Backlog::is_far`]): then the next
 //! group waits. A sync that fails here ends the process, like a failed sync of the journal.
 
+mod syncs;
+
 use crate::message::{FlusherMessage, FlusherReport, SegmentCommand};
 use crate::wall::WallWatch;
 use crate::{Backlog, Next, Work};
@@ -14,17 +16,12 @@ use dlog_storage::{Disk, DurableGroup, GroupNumber, LogReader, SegmentSide, Segm
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use syncs::SyncPace;
 
 /// How long segments that could not be written (a full disk) wait before the next try.
 const RETRY_WRITE_OUT: Duration = Duration::from_millis(500);
 /// How often an idle flusher looks for maintenance work.
 const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// The least time between two chances for an early sync. Segments judge the load by the bytes
-/// between two chances, so this makes it a rate: up to 75 MB/s are light. With a chance in every
-/// turn, any stream of small groups would be light, and would lose a quarter of its throughput.
-const EARLY_SYNC_EVERY: Duration = Duration::from_millis(7);
-/// Steps of a checkpoint in one turn, of one or two syncs each: what readers may have to wait for.
-const CHECKPOINT_STEPS: usize = 2;
 
 /// What surrounds a flusher.
 pub trait FlusherPort<D: Disk> {
@@ -75,8 +72,9 @@ pub struct Flusher<D: Disk> {
     owed_bytes: usize,
     /// Segments can't be written for lack of room.
     is_stuck: bool,
-    /// When the segments had their last chance to sync.
-    sync_chance: MonotonicTime,
+    pace: SyncPace,
+    /// When the last turn began and how many bytes it synced, if it made a sync.
+    last_sync: Option<(MonotonicTime, u64)>,
     wall: WallWatch,
     closed: bool,
 }
@@ -91,13 +89,14 @@ impl<D: Disk> Flusher<D> {
             segment_bytes,
             owed_bytes: 0,
             is_stuck: false,
-            sync_chance: now,
+            pace: SyncPace::new(now),
+            last_sync: None,
             wall,
             closed: false,
         }
     }
 
-    /// Writes all queued groups to segments, and continues a checkpoint.
+    /// Writes all queued groups to segments, and makes at most one step each of write-back and a checkpoint.
     ///
     /// # Errors
     /// An error of the store after which the process must end.
@@ -110,6 +109,9 @@ impl<D: Disk> Flusher<D> {
         if self.closed {
             return Ok(Next::Never);
         }
+        if let Some((began, bytes)) = self.last_sync.take() {
+            self.backlog.note_sync(bytes, now.since(began));
+        }
         port.send(FlusherOutput::Begins(Work::SegmentWrite));
         while let Some(message) = port.receive() {
             if let FlusherMessage::Stop(tables) = message {
@@ -120,25 +122,46 @@ impl<D: Disk> Flusher<D> {
                 }
                 return Ok(Next::Never);
             }
-            self.take(message, port)?;
+            self.take(now, message, port)?;
         }
         self.write_out(port)?;
         self.wall.look(now, wall, &mut self.segments);
-        if self.segments.owes_sync() || now.since(self.sync_chance) >= EARLY_SYNC_EVERY {
-            self.sync_chance = now;
-            port.send(FlusherOutput::Begins(Work::SegmentSync));
-            self.segments.sync_ahead()?;
-        }
-        self.go_on_with_checkpoint(port)?;
+        let pause = self.sync(now, port)?;
         self.backlog.set_owes_removal(self.segments.owes_removal());
         if self.backlog.set_unsynced(self.segments.unsynced_bytes()) {
             report(FlusherReport::CaughtUp, port);
         }
-        Ok(match () {
-            () if self.segments.is_checkpointing() || self.segments.owes_sync() => Next::Now,
-            () if self.is_stuck => Next::After(RETRY_WRITE_OUT),
-            () => Next::After(IDLE_CHECK_INTERVAL),
-        })
+        let longest = if self.is_stuck { RETRY_WRITE_OUT } else { IDLE_CHECK_INTERVAL };
+        Ok(if pause.is_zero() { Next::Now } else { Next::After(pause.min(longest)) })
+    }
+
+    /// Makes the next sync if its time has come. Returns the pause before the next turn.
+    fn sync(&mut self, now: MonotonicTime, port: &mut impl FlusherPort<D>) -> Result<Duration, StorageError> {
+        let (before, is_checkpointing) = (self.segments.synced_bytes(), self.segments.is_checkpointing());
+        self.pace.observe(now, before + self.segments.unsynced_bytes());
+        // A checkpoint syncs every log anyway, so only a much busier one goes first.
+        let ready = self.segments.ready_for_sync(self.pace.part_bytes() * if is_checkpointing { 2 } else { 1 });
+        let log_pause = if ready.is_some() { self.pace.pause(now) } else { Duration::MAX };
+        let (is_owed, is_unpaced) = (self.segments.owes_sync(), self.backlog.is_unpaced());
+        let syncs = is_owed || log_pause.is_zero() || (is_unpaced && ready.is_some());
+        if syncs {
+            port.send(FlusherOutput::Begins(Work::SegmentSync));
+            match ready.filter(|_| !is_owed) {
+                Some(replica) => self.segments.sync_log(replica)?,
+                None => self.segments.sync_ahead()?,
+            }
+        }
+        let step_pause = if is_checkpointing { self.pace.step_pause(now) } else { Duration::MAX };
+        let steps = is_checkpointing && (step_pause.is_zero() || is_owed || is_unpaced);
+        if steps {
+            self.go_on_with_checkpoint(port)?;
+        } else if !syncs {
+            return Ok(log_pause.min(step_pause));
+        }
+        let bytes = self.segments.synced_bytes() - before;
+        self.pace.count(now, bytes, steps);
+        self.last_sync = Some((now, bytes));
+        Ok(Duration::ZERO)
     }
 
     /// Truncates the logs of a group before it is durable. Only a mutant does so.
@@ -159,11 +182,20 @@ impl<D: Disk> Flusher<D> {
         self.segments.stats()
     }
 
-    fn take(&mut self, message: FlusherMessage, port: &mut impl FlusherPort<D>) -> Result<(), StorageError> {
+    fn take(
+        &mut self,
+        now: MonotonicTime,
+        message: FlusherMessage,
+        port: &mut impl FlusherPort<D>,
+    ) -> Result<(), StorageError> {
         match message {
-            FlusherMessage::Follow(groups) => groups.into_iter().for_each(|group| self.follow(group, port)),
-            FlusherMessage::Checkpoint(tables) => {
-                if let Err(error) = self.segments.begin_checkpoint(tables) {
+            FlusherMessage::Follow(groups) => {
+                self.pace.last_group = now;
+                groups.into_iter().for_each(|group| self.follow(group, port));
+            }
+            FlusherMessage::Checkpoint(start) => {
+                self.pace.checkpoint_began = now;
+                if let Err(error) = self.segments.begin_checkpoint(start) {
                     give_up(error, port)?;
                 }
             }
@@ -232,6 +264,7 @@ impl<D: Disk> Flusher<D> {
     fn write_out(&mut self, port: &mut impl FlusherPort<D>) -> Result<(), StorageError> {
         match self.segments.write_out() {
             Ok(written) => {
+                self.backlog.set_written(self.segments.last_group());
                 if !mutants::is(Mutant::BacklogKept) && self.backlog.remove(std::mem::take(&mut self.owed_bytes)) {
                     report(FlusherReport::CaughtUp, port);
                 }
@@ -255,13 +288,10 @@ impl<D: Disk> Flusher<D> {
         }
     }
 
-    /// Does a few steps of a checkpoint, so that no reader waits for all of them.
+    /// Does one step of a checkpoint, so that no reader waits for all of them.
     fn go_on_with_checkpoint(&mut self, port: &mut impl FlusherPort<D>) -> Result<(), StorageError> {
-        if !self.segments.is_checkpointing() {
-            return Ok(());
-        }
         port.send(FlusherOutput::Begins(if self.segments.owes_removal() { Work::Retention } else { Work::Checkpoint }));
-        match self.segments.checkpoint_slice(CHECKPOINT_STEPS) {
+        match self.segments.checkpoint_slice(1) {
             Ok(None) => {}
             Ok(Some(need)) => report(FlusherReport::Checkpoint(need), port),
             Err(error) => give_up(error, port)?,

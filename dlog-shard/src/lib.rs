@@ -14,10 +14,12 @@
 pub mod backlog;
 pub mod committer;
 pub mod coordinator_state;
+mod disk_load;
 pub mod fair_queue;
 pub mod fence;
 pub mod flusher;
 pub mod message;
+mod pacer;
 pub mod read;
 pub mod replicator;
 pub mod restore;
@@ -27,11 +29,13 @@ mod wall;
 pub mod work;
 
 pub use backlog::Backlog;
-pub use committer::{Committed, Committer, CommitterOptions, CommitterOutput, CommitterPort};
+pub use committer::{BudgetOptions, Committed, Committer, CommitterOptions, CommitterOutput, CommitterPort};
+pub use disk_load::DiskLoad;
 pub use fair_queue::FairQueue;
 pub use fence::TruncationFence;
 pub use flusher::{Flusher, FlusherOutput, FlusherPort};
 pub use message::{CommitterMessage, FlusherMessage, FlusherReport, ProducerTable, SegmentCommand};
+pub use pacer::Pacer;
 pub use replicator::{MESSAGES_PER_TURN, Replicator, ReplicatorOutput};
 pub use restore::{Loaded, RestoreError, RestoreOptions, StatesFound, restore};
 pub use tail::Tail;

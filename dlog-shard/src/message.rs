@@ -6,7 +6,7 @@ use dlog_core::compaction::CompactionState;
 use dlog_core::tier::TierState;
 use dlog_core::write::ReplicaWrite;
 use dlog_core::{Fault, Frame, LogIndex, MonotonicTime, RepairPlace, ReplicaId};
-use dlog_storage::{Arrival, ClosedSegments, DurableGroup, JournalNeed, StorageError};
+use dlog_storage::{Arrival, CheckpointStart, ClosedSegments, DurableGroup, JournalNeed, StorageError};
 
 /// A replica's producers as of an index, encoded by dlog-consensus.
 pub type ProducerTable = (ReplicaId, LogIndex, Bytes);
@@ -72,7 +72,7 @@ pub enum FlusherMessage {
     /// The next durable groups.
     Follow(Vec<DurableGroup>),
     /// Make a checkpoint with these tables, which include all earlier groups.
-    Checkpoint(Vec<ProducerTable>),
+    Checkpoint(CheckpointStart),
     Command(SegmentCommand),
     /// Try again to write segments: there may be room.
     Retry,

@@ -276,6 +276,10 @@ impl<D: Disk> Disk for BoundedDisk<D> {
         self.shared.with_handle(|disk| disk.sync_dir(path))
     }
 
+    fn sync_each<T: Sync, E: Send>(&self, items: &[T], sync: impl Fn(&T) -> Result<(), E> + Sync) -> Result<(), E> {
+        self.shared.disk.sync_each(items, sync)
+    }
+
     fn free_bytes(&self) -> io::Result<u64> {
         self.shared.disk.free_bytes()
     }
@@ -361,6 +365,10 @@ impl<D: Disk> DiskFile for BoundedFile<D> {
 
     fn set_len(&self, bytes: u64) -> io::Result<()> {
         self.to_write()?.set_len(bytes)
+    }
+
+    fn allocate(&self, bytes: u64) -> io::Result<()> {
+        self.to_write()?.allocate(bytes)
     }
 
     fn len(&self) -> io::Result<u64> {

@@ -43,6 +43,11 @@ pub trait Disk: Clone + Send + Sync + 'static {
     fn remove_dir(&self, path: &str) -> io::Result<()>;
     /// Makes the names in a folder (creations, renames, removals) durable.
     fn sync_dir(&self, path: &str) -> io::Result<()>;
+    /// Runs `sync` for each item, if possible at the same time, so that the file system commits them
+    /// together. After an error, any of them may have run.
+    fn sync_each<T: Sync, E: Send>(&self, items: &[T], sync: impl Fn(&T) -> Result<(), E> + Sync) -> Result<(), E> {
+        items.iter().try_for_each(sync)
+    }
     /// The free bytes, as far as the disk knows.
     fn free_bytes(&self) -> io::Result<u64>;
     /// The inodes, if the disk has a fixed number of them.
@@ -83,10 +88,16 @@ pub trait DiskFile: Send + Sync + 'static {
     fn write_at(&self, parts: &[&[u8]], position: u64) -> io::Result<()>;
     /// Makes the file's bytes and length durable (fdatasync).
     fn sync_data(&self) -> io::Result<()>;
-    /// Advises the system to drop these synced bytes from its page cache. They stay readable.
+    /// Advises the system to drop these bytes from its page cache. They stay readable. If they are
+    /// unsynced, it only begins to write them.
     fn evict(&self, _bytes: Range<u64>) {}
     /// Truncates the file to `bytes`, or extends it with zeros.
     fn set_len(&self, bytes: u64) -> io::Result<()>;
+    /// Extends the file with zeros that aren't written, and reserves their space. `Unsupported` if
+    /// the file system can't.
+    fn allocate(&self, _bytes: u64) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
     /// The length in bytes.
     fn len(&self) -> io::Result<u64>;
     /// Whether the file is empty.

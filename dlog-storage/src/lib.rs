@@ -73,8 +73,8 @@ pub use os_disk::OsDisk;
 pub use reader::{BatchRead, LogReader};
 pub use recovery::{ShardPicture, inspect_shard, rescue_shard};
 pub use shard_store::{
-    ClosedSegments, DirectWriteOptions, DurableGroup, JournalNeed, JournalSide, SegmentSide, SegmentStats,
-    ShardIdentity, ShardStore, StoreOptions, StoreStats, WrittenOut,
+    CheckpointStart, ClosedSegments, DirectWriteOptions, DurableGroup, JournalNeed, JournalSide, SegmentSide,
+    SegmentStats, ShardIdentity, ShardStore, StoreOptions, StoreStats, WrittenOut,
 };
 pub use sim_disk::{LoseUnsynced, SimDisk, SimDiskOptions};
 pub use space::{DiskSpace, SpaceOptions};

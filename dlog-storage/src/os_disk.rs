@@ -9,10 +9,13 @@ use std::io::{self, IoSlice};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// The most parts per `pwritev`. Linux refuses calls with more than 1024.
 const PARTS_PER_CALL_MAX: usize = 1024;
+/// The most threads of [`Disk::sync_each`].
+const SYNCS_AT_ONCE_MAX: usize = 16;
 /// While this folder exists, [`Disk::remove_gently`] moves large files into it. Whoever creates the
 /// folder must empty it.
 pub const TRASH: &str = "trash";
@@ -130,6 +133,18 @@ impl Disk for OsFolder {
         File::open(self.path(path)?)?.sync_all()
     }
 
+    fn sync_each<T: Sync, E: Send>(&self, items: &[T], sync: impl Fn(&T) -> Result<(), E> + Sync) -> Result<(), E> {
+        let next = AtomicUsize::new(0);
+        let work = || std::iter::from_fn(|| items.get(next.fetch_add(1, Ordering::Relaxed))).try_for_each(&sync);
+        std::thread::scope(|scope| {
+            // If the system has no threads left, this one does more of the work.
+            let spawn = |_| std::thread::Builder::new().spawn_scoped(scope, work).ok();
+            let helpers = Vec::from_iter((1..items.len().min(SYNCS_AT_ONCE_MAX)).map_while(spawn));
+            work()?;
+            helpers.into_iter().try_for_each(|helper| helper.join().expect("a sync doesn't panic"))
+        })
+    }
+
     fn free_bytes(&self) -> io::Result<u64> {
         let space = rustix::fs::statvfs(self.root.as_path())?;
         Ok(space.f_bavail.saturating_mul(space.f_frsize))
@@ -241,6 +256,15 @@ impl DiskFile for OsFile {
         self.file.set_len(bytes)
     }
 
+    #[cfg(target_os = "linux")]
+    fn allocate(&self, bytes: u64) -> io::Result<()> {
+        let flags = rustix::fs::FallocateFlags::empty();
+        match rustix::io::retry_on_intr(|| rustix::fs::fallocate(&self.file, flags, 0, bytes)) {
+            Err(rustix::io::Errno::OPNOTSUPP) => Err(io::ErrorKind::Unsupported.into()),
+            done => Ok(done?),
+        }
+    }
+
     fn len(&self) -> io::Result<u64> {
         Ok(self.file.metadata()?.len())
     }
@@ -254,6 +278,19 @@ mod tests {
     fn keeps_the_promises_of_a_disk() {
         let folder = tempfile::tempdir().expect("a folder for the test");
         crate::disk_conformance::check(&OsDisk::new(folder.path()).expect("the folder is there"));
+    }
+
+    #[test]
+    fn syncs_run_at_the_same_time_and_each_failure_counts() {
+        let folder = tempfile::tempdir().expect("a folder for the test");
+        let (disk, all) = (OsDisk::new(folder.path()).expect("the folder is there"), std::sync::Barrier::new(4));
+        for failing in 0..4 {
+            let synced = disk.sync_each(&[0, 1, 2, 3], |number| {
+                all.wait();
+                if *number == failing { Err(failing) } else { Ok(()) }
+            });
+            assert_eq!(synced, Err(failing));
+        }
     }
 
     #[test]

@@ -120,3 +120,10 @@ fn no_proof_of_the_last_sync() {
 fn marks_forgotten() {
     is_found(Mutant::UsedIdStartedEmpty, By::Power, ("creations", scripts::creations), 2000);
 }
+
+#[test]
+fn a_sync_missing_while_logs_are_written_once() {
+    for mutant in [Mutant::OneSegmentSynced, Mutant::NewFolderUnsynced, Mutant::AllocatedUnsynced] {
+        is_found(mutant, By::Power, ("written_once", scripts::written_once), 1500);
+    }
+}

@@ -49,6 +49,7 @@ pub(super) fn options() -> StoreOptions {
 pub(super) enum Step {
     Commit(Vec<ReplicaWrite>),
     WriteOut,
+    WriteOnce(Vec<ReplicaId>),
     Seal,
     Prepare(u64),
     Checkpoint(Vec<(ReplicaId, LogIndex, Bytes)>),
@@ -109,6 +110,7 @@ impl Player {
                 (self.model, self.in_flight) = (model, None);
             }
             Step::WriteOut => drop(store.write_out()?),
+            Step::WriteOnce(replicas) => store.write_once(replicas)?,
             Step::Seal => store.seal()?,
             Step::Prepare(bytes) => drop(store.prepare(*bytes)?),
             Step::Checkpoint(tables) => store.checkpoint(self.noted(tables))?,
@@ -436,6 +438,26 @@ pub(super) fn streams() -> Vec<Step> {
     s.commit(vec![(1, 20, vec![WriteOp::LogStart(Offset(20))])]).then([checkpoint(&[(1, 20)]), checkpoint(&[])]);
     s.frames(1, 4, 300, 24).frames(1, 1, 20, 24).then([Step::Die]);
     s.frames(1, 4, 300, 26);
+    s.steps
+}
+
+/// Small direct writes of two new logs, whose segments outlast checkpoints, in allocated journal files.
+pub(super) fn written_once() -> Vec<Step> {
+    let mut s = Script::default();
+    s.made(&[1, 2, 3]);
+    s.then([Step::WriteOnce(vec![id(1), id(2)])]);
+    for round in 0..10 {
+        let writes = (1..=3).map(|log| (log, round, vec![s.append(log, 1, 60)])).collect();
+        s.commit(writes);
+        match round {
+            2 | 6 => s.then([checkpoint(&[])]),
+            3 => s.then([Step::Seal, Step::Prepare(1), Step::Begin(Vec::new()), Step::Slice(1)]),
+            4 => s.then([Step::Slice(100)]),
+            5 => s.commit(vec![(1, 6, vec![WriteOp::LogStart(Offset(6))])]).then([checkpoint(&[(1, 6)])]),
+            8 => s.then([Step::WriteOnce(vec![id(3)])]),
+            _ => &mut s,
+        };
+    }
     s.steps
 }
 

@@ -119,6 +119,9 @@ fn lefts(disk: &SimDisk, extent: Extent) -> Vec<Left> {
         lefts.extend((1..(1usize << units.len()) - 1).map(|subset| of_units(&|at| subset & (1 << at) != 0)));
     } else {
         lefts.extend((0..units.len()).flat_map(|one| [of_units(&|at| at == one), of_units(&|at| at != one)]));
+        // The journal may have its own disk.
+        let (journal, data) = unsynced.iter().cloned().partition(Unsynced::is_of_journal);
+        lefts.extend([journal, data].map(Left::Kept));
     }
     lefts.extend((0..extent.seeds).map(Left::Seed));
     lefts
@@ -394,4 +397,9 @@ fn streams() {
 #[test]
 fn stops() {
     walk("stops", &scripts::stops());
+}
+
+#[test]
+fn written_once() {
+    walk("written_once", &scripts::written_once());
 }

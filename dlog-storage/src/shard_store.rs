@@ -31,7 +31,7 @@ use crate::journal::{GroupWeight, JournalOptions};
 use crate::log_state::{LogOptions, LogState};
 use crate::reader::LogReader;
 use crate::state_logs::StateLogs;
-pub use checkpointing::{ClosedSegments, ProducerTable};
+pub use checkpointing::{CheckpointStart, ClosedSegments, ProducerTable};
 pub use direct_write::DirectWriteOptions;
 use dlog_core::limits::{
     CHECKPOINT_TABLE_BYTES_MAX, SEGMENT_UNSYNCED_BYTES_MAX, SHARD_UNSYNCED_BYTES_MAX, TAIL_CACHE_BYTES,
@@ -188,6 +188,15 @@ impl<D: Disk> ShardStore<D> {
         Ok(written)
     }
 
+    /// Writes all frames of these replicas directly from now on, as [`JournalSide::write_once`] does.
+    #[cfg(test)]
+    pub(crate) fn write_once(&mut self, replicas: &[ReplicaId]) -> Result<(), StorageError> {
+        self.write_out()?;
+        self.journal.note_written(self.segments.last_group());
+        self.journal.write_once(replicas.iter().copied().collect());
+        Ok(())
+    }
+
     /// Writes a seal, which proves that the last sync returned. Call it when the shard is idle
     /// after a sync. A second call has no effect.
     ///
@@ -244,8 +253,7 @@ impl<D: Disk> ShardStore<D> {
     pub fn begin_checkpoint(&mut self, tables: Vec<ProducerTable>) -> Result<(), StorageError> {
         self.usable()?;
         self.catch_up();
-        self.journal.note_tables(&tables);
-        self.segments.begin_checkpoint(tables)
+        self.segments.begin_checkpoint(self.journal.note_tables(tables))
     }
 
     /// Whether a checkpoint is being made.

@@ -129,8 +129,35 @@ fn a_stream_lasts_while_most_writes_are_large() {
 #[test]
 fn a_small_write_begins_no_segment() {
     let mut stream = Stream::under_way();
-    stream.store.checkpoint(Vec::new()).expect("made");
+    stream.store.end_segment(id(1)).expect("ended");
     assert_eq!(stream.routes("sLs"), "jDD");
+    stream.has_all_after_a_power_loss(0);
+}
+
+#[test]
+fn a_segment_outlasts_checkpoints_until_retention_wants_it() {
+    let mut stream = Stream::new();
+    stream.store.write_once(&[id(1)]).expect("written out");
+    for _ in 0..3 {
+        assert_eq!(stream.routes("ss"), "DD");
+        stream.store.checkpoint(Vec::new()).expect("made");
+    }
+    assert_eq!(stream.store.log_state(id(1)).expect("there").segments.len(), 1);
+    stream.commit(WriteOp::LogStart(stream.maker.at.next_offset));
+    stream.store.checkpoint(vec![(id(1), LogIndex(6), bytes::Bytes::new())]).expect("made");
+    assert_eq!(stream.store.log_state(id(1)).expect("there").segments, []);
+    assert_eq!(stream.routes("s"), "D");
+    stream.has_all_after_a_power_loss(6);
+}
+
+#[test]
+fn short_bursts_begin_few_segments() {
+    let (mut stream, mut routes) = (Stream::new(), String::new());
+    for once in [&[id(1)][..], &[]].repeat(6) {
+        stream.store.write_once(once).expect("written out");
+        routes += &stream.routes("s");
+    }
+    assert_eq!(routes, "DjDjDjDjjjjj");
     stream.has_all_after_a_power_loss(0);
 }
 
@@ -162,6 +189,7 @@ fn a_segment_that_is_written_to_is_neither_cut_off_nor_removed() {
     stream.has_all(&stream.store, 0);
     // A checkpoint is on its way when all is below the log start, and more comes behind it in the
     // same file.
+    stream.store.end_segment(id(1)).expect("ended");
     stream.store.begin_checkpoint(vec![(id(1), LogIndex(100), bytes::Bytes::new())]).expect("begun");
     stream.append(LARGE);
     stream.commit(WriteOp::LogStart(stream.maker.at.next_offset));

@@ -32,6 +32,10 @@ pub enum LoseUnsynced {
     All,
     /// The seed decides for each sector and each change of names.
     Random,
+    /// The journal is on a disk of its own, and only that one loses all of it.
+    JournalDisk,
+    /// Only the other disk does.
+    DataDisk,
     /// Nothing is lost, as when only the process dies. Unsynced data stays unsynced.
     Nothing,
 }
@@ -486,6 +490,10 @@ impl DiskFile for SimFile {
         inode.set_len(bytes);
         inode.modified = now;
         if powered { Ok(()) } else { Err(power_is_out()) }
+    }
+
+    fn allocate(&self, bytes: u64) -> io::Result<()> {
+        self.set_len(bytes)
     }
 
     fn evict(&self, _bytes: std::ops::Range<u64>) {

@@ -190,7 +190,10 @@ fn disks(samples: &mut Samples, context: &NodeContext) {
         samples.labelled(families::JOURNAL_BYTES, "shard", number.clone(), sizes.journal_bytes);
         samples.labelled(families::JOURNAL_FILES, "shard", number.clone(), sizes.journal_files as u64);
         samples.labelled(families::DATA_BYTES, "shard", number.clone(), sizes.segments.data_bytes);
-        let state = shard.disk_health.state();
+        let (state, load) = (shard.disk_health.state(), shard.disk_health.load());
+        samples.add(families::DISK_SATURATION, vec![("shard", number.clone())], Value::Real(load.saturation));
+        samples.labelled(families::DISK_LIMITED, "shard", number.clone(), load.is_the_limit().into());
+        samples.labelled(families::WRITTEN_ONCE, "shard", number.clone(), load.logs_written_once as u64);
         samples.labelled(families::DISK_FULL, "shard", number.clone(), state.space.level as u64);
         samples.labelled(families::DISK_STUCK, "shard", number.clone(), state.stuck.into());
         samples.labelled(families::DISK_RESERVE, "shard", number, state.space.reserve_bytes);

@@ -90,7 +90,8 @@ impl Cleaners {
     fn new(context: Arc<NodeContext>, runtime: Handle) -> Cleaners {
         let waker = Waker::from(Arc::new(Unpark(thread::current())));
         let (logs, queue, passes, requested) = Default::default();
-        Cleaners { context, runtime, waker, logs, queue, passes, requested, pace: Pace::new(Instant::now()) }
+        let pace = Pace::new(context.clock.now());
+        Cleaners { context, runtime, waker, logs, queue, passes, requested, pace }
     }
 
     fn run(mut self, stops: &AtomicBool) {
@@ -112,7 +113,7 @@ impl Cleaners {
             }
             urgent.into_iter().for_each(|log| self.queue.push_front(log));
             let wait = match self.take_turns() {
-                true => self.pace.pause(Instant::now()),
+                true => self.pace.pause(self.context.clock.now()),
                 false if !self.passes.is_empty() => POLL_EVERY,
                 false if !self.requested.is_empty() => REQUESTED_EVERY,
                 false => next_check.saturating_duration_since(Instant::now()),
@@ -132,8 +133,9 @@ impl Cleaners {
 
     /// Steps each running pass once, and checks the next log. Returns whether there is more to do.
     fn take_turns(&mut self) -> bool {
-        self.pace.observe(Instant::now(), self.context.metrics.appended_records.get());
-        if !self.pace.pause(Instant::now()).is_zero() {
+        let share = crate::shard::background_share(&self.context.shards);
+        self.pace.observe(self.context.clock.now(), self.context.metrics.appended_records.get(), share);
+        if !self.pace.pause(self.context.clock.now()).is_zero() {
             return true;
         }
         let mut logs: Vec<LogId> = self.passes.keys().copied().collect();
@@ -159,7 +161,7 @@ impl Cleaners {
             may_be_large: self.passes.values().all(|bytes| *bytes <= large),
             small_bytes: large.saturating_sub(self.passes.values().filter(|bytes| **bytes <= large).sum()),
         };
-        let (began, led) = (Instant::now(), self.logs.get_mut(&log).expect("just renewed"));
+        let (began, led) = (self.context.clock.now(), self.logs.get_mut(&log).expect("just renewed"));
         let step = led.step(&handle, &turn);
         self.passes.extend(led.pass_bytes().map(|bytes| (log, bytes)));
         if led.is_about_to_begin(self.context.clock.now()) {

@@ -3,6 +3,7 @@
 
 pub mod addresses;
 mod damage;
+mod disks;
 pub mod fullness;
 pub mod mirrors;
 pub mod stalls;
@@ -11,35 +12,27 @@ mod tier;
 use crate::base::clock::agreement::Verdict;
 use crate::base::clock::show_time;
 use crate::cluster::report::compacts;
-use crate::metrics::process;
 use crate::shard::replicas::CompactionStatus;
 use crate::state::context::NodeContext;
 use crate::state::groups::TopicLag;
 use crate::state::oversized::{Refusals, is_oversized};
 use crate::state::view::INSECURE;
+pub(super) use disks::space;
 use dlog_consensus::Role;
-use dlog_core::{Inodes, LogId, Space, text};
+use dlog_core::{LogId, text};
 use dlog_protocol::tls::certificates::WARN_AHEAD;
 use dlog_protocol::v1::NodeTrouble;
 use dlog_replication::health::REASONS_PER_CODE_MAX;
 use jiff::{SignedDuration, Timestamp};
-use std::time::Duration;
 
 /// The code of a node whose tables have no index.
 pub const INDEX_FAILED: &str = "index_failed";
 /// How long before a node's certificate expires the cluster is unhealthy.
 const UNHEALTHY_AHEAD: SignedDuration = SignedDuration::from_hours(3 * 24);
-/// A disk is nearly full while less than this many reserves are free. So an operator has time to
-/// act before records are refused.
-const RESERVES_NEARLY_FULL: u64 = 3;
-/// A disk whose usual sync takes this long is slow. A good one takes some milliseconds at most, and
-/// every ack waits for the syncs of a majority.
-const SLOW_SYNC: Duration = Duration::from_millis(200);
 
 /// All problems of this node.
 pub fn health_issues(context: &NodeContext) -> Vec<NodeTrouble> {
-    let of_disk = disk(context).or_else(|| nearly_full(context));
-    let all = insecure(context).into_iter().chain(clock(context)).chain(of_disk).chain(slow_disk(context));
+    let all = insecure(context).into_iter().chain(clock(context)).chain(disks::issues(context));
     let all = all.chain(certificate_ends(context)).chain(bad_certificate(context)).chain(tokens_end(context));
     let retention_waits = context.replicas.retention_waits.lock().expect("no holder panics").clone();
     let files_removed = context.replicas.files_removed.lock().expect("no holder panics").clone();
@@ -267,55 +260,6 @@ fn clock(context: &NodeContext) -> Option<NodeTrouble> {
     })
 }
 
-/// The worst disk problem of all shards, which use the same disk.
-fn disk(context: &NodeContext) -> Option<NodeTrouble> {
-    let health_issues =
-        context.shards.iter().filter_map(|shard| Some((shard.disk_health.state(), shard.disk_health.issue()?)));
-    let (_, worst) = health_issues.max_by_key(|(state, _)| (state.stuck, state.space.level))?;
-    Some(NodeTrouble {
-        code: worst.code.into(),
-        subject: context.config.name.clone(),
-        detail: worst.detail,
-        next: worst.next.into(),
-        warning: false,
-    })
-}
-
-/// The disk's free space now. The shards publish theirs only when its level changes.
-pub(super) fn space(context: &NodeContext) -> Option<Space> {
-    let reserve_bytes = context.shards.first()?.disk_health.state().space.reserve_bytes;
-    let (free_bytes, _) = process::disk(&context.config.data_dir)?;
-    let inodes = crate::base::limits::inodes(&context.config.data_dir).filter(Inodes::are_scarce);
-    Some(Space { free_bytes, reserve_bytes, inodes, ..Space::default() })
-}
-
-/// The warning for a disk that is nearly full. Call it only if the disk has no other problem.
-fn nearly_full(context: &NodeContext) -> Option<NodeTrouble> {
-    let space = space(context)?;
-    is_nearly_full(space).then(|| NodeTrouble {
-        code: "disk_nearly_full".into(),
-        subject: context.config.name.clone(),
-        detail: format!("its disk is nearly full: {space}; a full disk accepts no more records"),
-        next: "free some space on that disk, shorten retention or delete topics before it is full".into(),
-        warning: true,
-    })
-}
-
-fn is_nearly_full(space: Space) -> bool {
-    space.free_bytes < space.reserve_bytes.saturating_mul(RESERVES_NEARLY_FULL) || space.inodes.is_some()
-}
-
-fn slow_disk(context: &NodeContext) -> Option<NodeTrouble> {
-    let usual = context.shards.iter().filter_map(|shard| shard.sync_times.recent_median()).max()?;
-    (usual >= SLOW_SYNC).then(|| NodeTrouble {
-        code: "disk_slow".into(),
-        subject: context.config.name.clone(),
-        detail: format!("recent syncs of its journal typically take {} ms, which may delay acks", usual.as_millis()),
-        next: "check what else uses that disk; dlog bench disk --dir DIR measures its speed".into(),
-        warning: true,
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -330,12 +274,5 @@ mod tests {
         assert!(stalled.warning && stalled.detail.ends_with(": n2 has no room"), "{stalled:?}");
         let kept = compaction_keeps_records(&bad, subject).expect("a warning");
         assert!(kept.warning && kept.detail.contains("3 records without a key, 4 unreadable"), "{kept:?}");
-    }
-
-    #[test]
-    fn a_disk_is_nearly_full_by_its_reserve() {
-        let of = |free_bytes, reserve_bytes| Space { free_bytes, reserve_bytes, ..Space::default() };
-        assert!(is_nearly_full(of(299, 100)) && !is_nearly_full(of(300, 100)));
-        assert!(!is_nearly_full(of(0, 0)), "nothing is kept in reserve: it may be used up");
     }
 }

@@ -4,8 +4,8 @@
 
 use crate::shard::inbox::ShardMessage;
 use crate::state::context::NodeContext;
-use dlog_consensus::Role;
-use dlog_core::{LogId, ReplicaId};
+use dlog_consensus::{Role, Standing};
+use dlog_core::{LogId, LogIndex, NodeId, ReplicaId};
 use dlog_replication::Catalogue;
 use dlog_replication::leadership::{Balancer, WantedTransfer, wanted};
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,12 +20,15 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 pub async fn balance(context: Arc<NodeContext>) {
     let mut changes = context.catalogue.clone();
     let mut preferred = Preferred::of(&changes.borrow_and_update());
-    let mut balancer = Balancer::default();
+    let (mut balancer, mut lagging) = (Balancer::default(), Lagging::default());
     let mut checks = tokio::time::interval(CHECK_INTERVAL);
     checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     while !context.is_stopping() {
         tokio::select! {
-            _ = checks.tick() => transfer_due(&context, &mut balancer, BTreeSet::new(), 1).await,
+            _ = checks.tick() => {
+                lagging.update(lagging_voters(&context));
+                transfer_due(&context, &mut balancer, &lagging, BTreeSet::new(), 1).await;
+            }
             changed = changes.changed() => {
                 if changed.is_err() {
                     return;
@@ -37,7 +40,7 @@ pub async fn balance(context: Arc<NodeContext>) {
                     for shard in &context.shards {
                         shard.refresh_status().await;
                     }
-                    transfer_due(&context, &mut balancer, chosen, 0).await;
+                    transfer_due(&context, &mut balancer, &lagging, chosen, 0).await;
                 }
             }
         }
@@ -59,11 +62,49 @@ impl Preferred {
     }
 }
 
+/// The followers that are out of sync. While a node catches up on some logs, its disk has no room for
+/// the acks of others.
+#[derive(Default)]
+struct Lagging {
+    matched: BTreeMap<ReplicaId, LogIndex>,
+    catching_up: BTreeSet<NodeId>,
+}
+
+impl Lagging {
+    /// A replica that makes no progress doesn't count, or it would keep its node from leading for good.
+    fn update(&mut self, matched: BTreeMap<ReplicaId, LogIndex>) {
+        let advanced = matched.iter().filter(|(replica, now)| self.matched.get(replica).is_some_and(|it| it < now));
+        self.catching_up = advanced.map(|(replica, _)| replica.node()).collect();
+        self.matched = matched;
+    }
+}
+
+fn lagging_voters(context: &NodeContext) -> BTreeMap<ReplicaId, LogIndex> {
+    let mut found = BTreeMap::new();
+    for shard in &context.shards {
+        let all = shard.status.lock().expect("no holder panics");
+        let peers = all.values().filter(|status| status.progress.role == Role::Leader).flat_map(|status| &status.peers);
+        found.extend(
+            peers.filter(|it| it.standing == Standing::Voter && !it.in_sync).map(|it| (it.replica, it.matched)),
+        );
+    }
+    found
+}
+
 /// Hands over logs that another node should lead: at once if an operator has `chosen` the leader,
 /// otherwise once the other replica has been in sync for long enough. `counts` says how many checks
 /// this one counts for.
-async fn transfer_due(context: &Arc<NodeContext>, balancer: &mut Balancer, mut chosen: BTreeSet<LogId>, counts: u32) {
+async fn transfer_due(
+    context: &Arc<NodeContext>,
+    balancer: &mut Balancer,
+    lagging: &Lagging,
+    mut chosen: BTreeSet<LogId>,
+    counts: u32,
+) {
     let mut wanted = wanted_transfers(context);
+    if context.catalogue().may_lead(context.node_id()) {
+        wanted.retain(|it| chosen.contains(&it.log) || !lagging.catching_up.contains(&it.preferred.node()));
+    }
     chosen.extend(super::indexing::leaders::prefer_indexed(context, &mut wanted).await);
     for WantedTransfer { log, replica, preferred } in balancer.look(&wanted, &chosen, counts) {
         let shard = crate::shard::shard_of(replica, context.shards.len());
@@ -97,7 +138,15 @@ fn wanted_transfers(context: &NodeContext) -> Vec<WantedTransfer> {
 mod tests {
     use super::*;
     use crate::testing::catalogue;
-    use dlog_core::NodeId;
+
+    #[test]
+    fn a_node_catches_up_only_while_a_lagging_replica_advances() {
+        let mut lagging = Lagging::default();
+        for (matched, catches_up) in [(5, false), (9, true), (9, false)] {
+            lagging.update([(ReplicaId::new(NodeId(2), 1), LogIndex(matched))].into());
+            assert_eq!(lagging.catching_up.contains(&NodeId(2)), catches_up);
+        }
+    }
 
     #[test]
     fn only_what_was_there_and_is_led_elsewhere_now_was_chosen() {

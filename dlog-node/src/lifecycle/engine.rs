@@ -178,7 +178,8 @@ pub fn start(
         spawn_apply("dlog-apply-groups", states, coordinators_queue, disk_senders.clone())?,
     ];
     let (scrubbed, metrics) = (Arc::clone(&replicas), Arc::clone(metrics));
-    let scrub = Background::spawn("dlog-scrub", move |stop| Scrub::new(scrubbed, metrics, stop).run())?;
+    let handles = shards.iter().map(|shard| shard.handle.clone()).collect();
+    let scrub = Background::spawn("dlog-scrub", move |stop| Scrub::new(scrubbed, metrics, handles, stop).run())?;
     let mut local = LocalReplicas::new(identity.node, standing, tombstones);
     if local.get(group_zero).is_none() {
         local.add(start_group_zero(identity, group_zero, &inboxes)?);

@@ -10,7 +10,7 @@ use crate::base::clock::Clock;
 use crate::metrics::Metrics;
 use crate::shard::synced::SyncedGroups;
 use dlog_core::{MonotonicTime, ShardId, Space, SpaceLevel};
-use dlog_shard::{Committed, Committer, CommitterMessage, CommitterOutput, CommitterPort, FlusherMessage};
+use dlog_shard::{Committed, Committer, CommitterMessage, CommitterOutput, CommitterPort, DiskLoad, FlusherMessage};
 use dlog_storage::{OsDisk, StorageError};
 use std::sync::{Arc, mpsc};
 use std::time::Instant;
@@ -113,6 +113,10 @@ impl CommitterPort for Port {
                 log_level(std::mem::replace(&mut self.level, space.level), space);
                 channels.inbox.send(ShardMessage::Space(space));
             }
+            CommitterOutput::Load(load) => {
+                log_load(channels.synced.0, channels.health.load(), load);
+                channels.health.set_load(load);
+            }
             CommitterOutput::NoRoom(error) => {
                 if !std::mem::replace(&mut self.waits_for_space, true) {
                     tracing::error!(%error, "can't write the journal; waiting for disk space");
@@ -167,5 +171,13 @@ fn log_level(before: SpaceLevel, space: Space) {
         SpaceLevel::Exhausted => {
             tracing::error!(%space, "the disk is exhausted: refusing all records, including replicated ones")
         }
+    }
+}
+
+fn log_load(ShardId(shard): ShardId, before: DiskLoad, load: DiskLoad) {
+    match (before.logs_written_once, load.logs_written_once) {
+        (0, partitions @ 1..) => tracing::info!(shard, partitions, "the disk is saturated: records skip the journal"),
+        (1.., 0) => tracing::info!(shard, "records go through the journal again"),
+        _ => {}
     }
 }

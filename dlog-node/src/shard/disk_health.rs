@@ -2,6 +2,7 @@
 //! `/readyz` read it.
 
 use dlog_core::{DiskState, MonotonicTime, Space, SpaceLevel};
+use dlog_shard::DiskLoad;
 use dlog_storage::{Stall, StallBounds, StallWatch};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,6 +18,7 @@ pub struct DiskHealth {
     /// while the committer waits for work.
     operation: AtomicU64,
     seen: Mutex<Seen>,
+    load: Mutex<DiskLoad>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -44,6 +46,14 @@ impl DiskHealth {
     pub fn operation(&self) -> Option<u64> {
         let operation = self.operation.load(Ordering::Relaxed);
         (operation % 2 == 1).then_some(operation)
+    }
+
+    pub fn load(&self) -> DiskLoad {
+        *self.load.lock().expect("no holder panics")
+    }
+
+    pub fn set_load(&self, load: DiskLoad) {
+        *self.load.lock().expect("no holder panics") = load;
     }
 
     /// The last state that the replicas got.

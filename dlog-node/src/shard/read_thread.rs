@@ -1,19 +1,18 @@
 //! Reads segments for the replicator, which never waits for the disk itself. It reads old frames
 //! for lagging followers, measures logs, examines damaged segments, and loads repaired replicas.
 
+use super::disk_health::DiskHealth;
 use super::inbox::{Inbox, ShardMessage};
-use super::rate_limit::RateLimit;
 use super::repair::RepairMessage;
 use super::restore::restore;
-use crate::metrics::Metrics;
+use crate::base::clock::Clock;
 use crate::shard::replicas::Replicas;
 use dlog_consensus::{DamagedReplica, FetchId, Span};
 use dlog_core::write::RestoredReplica;
 use dlog_core::{Frame, LogId, LogIndex, ReplicaId};
-use dlog_shard::{Loaded, StatesFound};
+use dlog_shard::{Loaded, Pacer, StatesFound};
 use dlog_storage::SegmentName;
 use std::sync::{Arc, mpsc};
-use std::time::Instant;
 
 /// A request to the read thread.
 pub enum ReadRequest {
@@ -54,15 +53,15 @@ pub fn run(
     inbox: &Inbox,
     replicas: &Arc<Replicas>,
     states: &StatesFound,
-    metrics: &Metrics,
+    disk: &DiskHealth,
 ) {
-    let durable = || metrics.group_bytes.read().sum as u64;
-    let mut rate_limit = RateLimit::new(Instant::now(), durable());
+    let clock = Clock::start();
+    let mut pacer = Pacer::new(clock.now());
     while let Ok(request) = requests.recv() {
         match request {
             ReadRequest::Fetch(request) => {
-                let bytes = fetch(&request, inbox, replicas);
-                std::thread::sleep(rate_limit.read(Instant::now(), durable(), bytes));
+                std::thread::sleep(pacer.pause(clock.now(), disk.load().catch_up_rate()));
+                pacer.count(clock.now(), fetch(&request, inbox, replicas) as u64);
             }
             ReadRequest::Measure { replica, log, span } => {
                 inbox.send(ShardMessage::Measured { replica, span, result: measure(log, span, replicas) });

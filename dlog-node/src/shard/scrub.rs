@@ -1,11 +1,14 @@
 //! The scrub: slowly and repeatedly reads all segments of the node, so that damage is found while
 //! other replicas are still intact.
 
+use crate::base::clock::Clock;
 use crate::metrics::Metrics;
 use crate::shard::inbox::ShardMessage;
 use crate::shard::repair::RepairMessage;
 use crate::shard::replicas::{ReplicaHandle, Replicas};
+use crate::shard::{ShardHandle, background_share};
 use dlog_core::limits::{SCRUB_BYTES_PER_SECOND, SCRUB_EVERY_SECONDS};
+use dlog_shard::Pacer;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
@@ -15,14 +18,14 @@ pub struct Scrub {
     metrics: Arc<Metrics>,
     /// Disconnected when the node stops.
     stop: Receiver<()>,
-    bytes_per_second: u64,
+    shards: Vec<ShardHandle>,
     every: Duration,
 }
 
 impl Scrub {
-    pub fn new(replicas: Arc<Replicas>, metrics: Arc<Metrics>, stop: Receiver<()>) -> Scrub {
+    pub fn new(replicas: Arc<Replicas>, metrics: Arc<Metrics>, shards: Vec<ShardHandle>, stop: Receiver<()>) -> Scrub {
         let every = Duration::from_secs(SCRUB_EVERY_SECONDS);
-        Scrub { replicas, metrics, stop, bytes_per_second: SCRUB_BYTES_PER_SECOND, every }
+        Scrub { replicas, metrics, stop, shards, every }
     }
 
     /// Runs until the node stops.
@@ -44,12 +47,15 @@ impl Scrub {
     /// One replica's segments; `false` if the node stops.
     fn pass(&self, handle: &ReplicaHandle) -> bool {
         let Some(reader) = handle.reader() else { return !self.stopped(Duration::ZERO) };
+        let clock = Clock::start();
+        let mut pacer = Pacer::new(clock.now());
         for segment in reader.segment_names() {
             let mut goes_on = true;
             let faults = reader.faults_in(segment, &mut |bytes| {
                 self.metrics.scrub_bytes.add(bytes);
-                let wait = Duration::from_nanos(bytes.saturating_mul(1_000_000_000) / self.bytes_per_second);
-                goes_on = !self.stopped(wait);
+                pacer.count(clock.now(), bytes);
+                let rate = SCRUB_BYTES_PER_SECOND as f64 * background_share(&self.shards);
+                goes_on = !self.stopped(pacer.pause(clock.now(), rate));
                 goes_on
             });
             if !goes_on {

@@ -27,7 +27,9 @@ use dlog_core::limits::SEGMENTS_BEHIND_BYTES_MAX;
 use dlog_core::write::RestoredReplica;
 use dlog_core::{LogId, ReplicaId, ShardId};
 use dlog_replication::reconcile::LocalReplica;
-use dlog_shard::{Backlog, Committer, CommitterMessage, CommitterOptions, Flusher, Loaded, RestoreError, StatesFound};
+use dlog_shard::{
+    Backlog, BudgetOptions, Committer, CommitterMessage, CommitterOptions, Flusher, Loaded, RestoreError, StatesFound,
+};
 use dlog_storage::space_keeper::open_store;
 use dlog_storage::{
     Identity, LogReader, OsDisk, ShardIdentity, ShardStore, SpaceKeeper, SpaceOptions, StallBounds, StorageError,
@@ -149,8 +151,8 @@ pub fn start_shard(
     let replicas = Arc::clone(plan.replicas);
     // The read thread ends when the replicator drops the sender of its queue.
     let states = plan.states.clone();
-    let metrics = Arc::clone(plan.metrics);
-    spawn(format!("dlog-read-{number}"), move || read_thread::run(&read_queue, &inbox, &replicas, &states, &metrics))?;
+    let disk = Arc::clone(&threads.handle.disk_health);
+    spawn(format!("dlog-read-{number}"), move || read_thread::run(&read_queue, &inbox, &replicas, &states, &disk))?;
     Ok(Started { threads, local, tombstones })
 }
 
@@ -181,7 +183,8 @@ fn start_store(
             crate::base::fatal::fatal(&format!("shard {}'s segments: {error}", shard.0));
         }
     })?;
-    let committer = Committer::new((journal, keeper), backlog, CommitterOptions::default(), now);
+    let budget = BudgetOptions::new(plan.identity.shards, false);
+    let committer = Committer::new((journal, keeper), backlog, CommitterOptions { budget, ..Default::default() }, now);
     let channels = CommitterChannels {
         stalls,
         inbox: handle.inbox.clone(),

@@ -28,7 +28,7 @@ pub(super) struct Pace {
     writers: Writers,
     /// The logs that were quiet in the last period.
     pub(super) quiet: BTreeSet<LogId>,
-    fastest_sync: Duration,
+    pub(super) fastest_sync: Duration,
     /// The bytes of a short group.
     short_bytes: usize,
 }
@@ -39,13 +39,14 @@ impl Pace {
         Pace { options, period_began: now, writers, quiet: BTreeSet::new(), fastest_sync: Duration::MAX, short_bytes }
     }
 
-    pub(super) fn note_write(&mut self, write: &ReplicaWrite) {
+    /// A log that is written once is busy, however small its writes are.
+    pub(super) fn note_write(&mut self, write: &ReplicaWrite, is_written_once: bool) {
         let appends =
             write.ops.iter().filter_map(|op| if let WriteOp::Append(frames) = op { Some(frames) } else { None });
         let records = appends.flatten().filter(|frame| frame.kind == FrameKind::Records);
         match records.map(|frame| frame.payload.len()).sum() {
             0 => {}
-            1..=SMALL_WRITE_BYTES => _ = self.writers.small.insert(write.log),
+            1..=SMALL_WRITE_BYTES if !is_written_once => _ = self.writers.small.insert(write.log),
             _ => _ = self.writers.large.insert(write.log),
         }
     }

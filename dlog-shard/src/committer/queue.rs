@@ -3,7 +3,7 @@
 use crate::FairQueue;
 use dlog_consensus::WriteId;
 use dlog_core::write::ReplicaWrite;
-use dlog_core::{LogId, MonotonicTime};
+use dlog_core::{LogId, MonotonicTime, ReplicaId};
 use dlog_storage::journal::GroupWeight;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -17,7 +17,7 @@ pub(super) struct Queued {
 #[derive(Clone, Copy)]
 pub(super) struct Ticket {
     pub(super) id: WriteId,
-    weight: GroupWeight,
+    pub(super) weight: GroupWeight,
     batch: u64,
 }
 
@@ -35,22 +35,51 @@ pub(super) struct WriteQueue {
     /// Writes that were chosen for a group, and that nothing may pass any more.
     chosen: VecDeque<Queued>,
     waiting: FairQueue<Queued>,
+    /// Writes that wait for a round of direct writes, and their bytes.
+    gathered: BTreeMap<LogId, Vec<Queued>>,
+    gathered_bytes: usize,
     batches: BTreeMap<u64, Batch>,
     next_batch: u64,
 }
 
 impl WriteQueue {
-    /// Queues the writes of a message. There must be at least one.
-    pub(super) fn push(&mut self, writes: Vec<(WriteId, ReplicaWrite)>, received: usize, since: MonotonicTime) {
+    /// Queues the writes of a message. There must be at least one. Frames of the replicas in `once` wait
+    /// for [`WriteQueue::release`].
+    pub(super) fn push(
+        &mut self,
+        writes: Vec<(WriteId, ReplicaWrite)>,
+        received: usize,
+        since: MonotonicTime,
+        once: &BTreeSet<ReplicaId>,
+    ) {
         let batch = self.next_batch;
         self.next_batch += 1;
         self.batches.insert(batch, Batch { left: writes.len(), received, since });
         for (id, write) in writes {
             let weight = GroupWeight::of(&write);
-            self.waiting.push(write.log, weight.bytes, Queued { ticket: Ticket { id, weight, batch }, write });
+            let (log, queued) = (write.log, Queued { ticket: Ticket { id, weight, batch }, write });
+            if self.gathered.contains_key(&log) || (weight.frames > 0 && once.contains(&queued.write.replica)) {
+                self.gathered_bytes += weight.bytes;
+                self.gathered.entry(log).or_default().push(queued);
+            } else {
+                self.waiting.push(log, weight.bytes, queued);
+            }
         }
     }
 
+    /// The bytes and the number of logs that wait for a round, if any do.
+    pub(super) fn gathered(&self) -> Option<(usize, usize)> {
+        (!self.gathered.is_empty()).then_some((self.gathered_bytes, self.gathered.len()))
+    }
+
+    pub(super) fn release(&mut self) {
+        self.gathered_bytes = 0;
+        for queued in std::mem::take(&mut self.gathered).into_values().flatten() {
+            self.waiting.push(queued.write.log, queued.ticket.weight.bytes, queued);
+        }
+    }
+
+    /// Whether no write is ready for a group.
     pub(super) fn is_empty(&self) -> bool {
         self.chosen.is_empty() && self.waiting.is_empty()
     }
@@ -113,9 +142,9 @@ impl WriteQueue {
 mod tests {
     use super::*;
     use dlog_core::write::WriteOp;
-    use dlog_core::{Frame, FrameKind, LogIndex, Offset, ReplicaId, Term};
+    use dlog_core::{Frame, FrameKind, LogIndex, Offset, Term};
 
-    /// Queues a message with writes of so many KiB to logs.
+    /// Queues a message with writes of so many KiB to logs. Log 7 is written once.
     fn push(queue: &mut WriteQueue, writes: &[(u64, usize)]) {
         let write = |&(log, kib): &(u64, usize)| {
             let (log, payload) = (LogId(log), vec![0; kib << 10].into());
@@ -123,7 +152,7 @@ mod tests {
             let ops = vec![WriteOp::Append(vec![frame])];
             (WriteId(kib as u64), ReplicaWrite { replica: ReplicaId(log.0), log, commit: LogIndex(0), ops })
         };
-        queue.push(writes.iter().map(write).collect(), 0, MonotonicTime(0));
+        queue.push(writes.iter().map(write).collect(), 0, MonotonicTime(0), &[ReplicaId(7)].into());
     }
 
     /// The KiB of the writes of the next group of 100 KiB, if log 9 is quiet.
@@ -132,6 +161,15 @@ mod tests {
         let tickets = queue.take(count).0;
         tickets.iter().for_each(|ticket| _ = queue.finish(*ticket));
         tickets.iter().map(|ticket| ticket.id.0).collect()
+    }
+
+    #[test]
+    fn only_a_log_that_is_written_once_waits_for_its_round() {
+        let mut queue = WriteQueue::default();
+        push(&mut queue, &[(7, 2), (1, 3), (7, 1)]);
+        assert_eq!((commit(&mut queue), queue.has_passed(queue.mark())), (vec![3], false));
+        queue.release();
+        assert_eq!((commit(&mut queue), queue.gathered()), (vec![2, 1], None));
     }
 
     #[test]

@@ -16,7 +16,7 @@ const HEADER_BYTES: usize = 48;
 const GENERATION_MAX: u64 = i64::MAX as u64;
 /// Bytes of zeros in one write while a file is prepared. A journal group may have to wait for it,
 /// so it is short.
-const FILL_BYTES: usize = 256 << 10;
+pub(super) const FILL_BYTES: usize = 256 << 10;
 /// The most bytes per sync while a file is prepared. Every ack on that disk waits for such a sync,
 /// about 3 ms. Under a light load, each slice is synced by itself.
 const FILL_SYNC_BYTES: u64 = 1 << 20;
@@ -107,56 +107,50 @@ pub fn read_header(bytes: &[u8]) -> HeaderRead {
 pub struct JournalFile<F> {
     /// The generation in the file's name and its groups.
     pub generation: u64,
-    /// The file's length. All of it has been written, at least with zeros.
+    /// The file's length.
     pub bytes: u64,
+    /// Up to here it has been written, at least with zeros. A sync beyond that also has to write the
+    /// file system's metadata.
+    pub filled: u64,
     /// Path on the disk, for errors.
     pub path: String,
     /// The open file.
     pub file: F,
 }
 
-/// A new file that is being filled with zeros, one slice at a time.
-pub struct Filling<F> {
-    /// The file as it will be when it is full.
-    pub target: JournalFile<F>,
-    /// The number of filled bytes.
-    filled: u64,
-    /// The number of filled bytes that are durable.
-    synced: u64,
-}
-
-impl<F: DiskFile> Filling<F> {
-    /// Begins a file of `target.bytes`.
-    pub fn new(target: JournalFile<F>) -> Filling<F> {
-        Filling { target, filled: 0, synced: 0 }
+impl<F: DiskFile> JournalFile<F> {
+    pub fn is_filled(&self) -> bool {
+        self.filled >= self.bytes
     }
 
-    /// How many bytes are missing until `wanted` are filled; 0 if one slice would exceed them,
-    /// unless it is the last slice.
-    pub fn missing(&self, wanted: u64) -> u64 {
-        let missing = wanted.min(self.target.bytes).saturating_sub(self.filled);
-        if missing >= FILL_BYTES as u64 || wanted >= self.target.bytes { missing } else { 0 }
-    }
-
-    /// Writes up to `budget` more bytes, but at least one slice. Returns whether the file is full.
-    /// The last bytes may not be synced yet.
+    /// Writes and syncs up to `budget` more zeros, but at least one slice.
     ///
     /// # Errors
     /// The disk's errors; the call may be repeated.
-    pub fn fill(&mut self, budget: u64) -> Result<bool, StorageError> {
-        let stop = self.filled.saturating_add(budget.max(1)).min(self.target.bytes);
+    pub fn fill(&mut self, budget: u64) -> Result<(), StorageError> {
+        let (stop, mut synced) = (self.filled.saturating_add(budget.max(1)).min(self.bytes), self.filled);
         while self.filled < stop {
-            let count = (FILL_BYTES as u64).min(self.target.bytes - self.filled);
-            let written = self.target.file.write_at(&[&ZEROS[..count as usize]], self.filled);
-            written.map_err(|error| StorageError::io("write", &self.target.path, error))?;
+            let count = (FILL_BYTES as u64).min(self.bytes - self.filled);
+            let written = self.file.write_at(&[&ZEROS[..count as usize]], self.filled);
+            written.map_err(|error| StorageError::io("write", &self.path, error))?;
             self.filled += count;
-            let pauses = (stop..self.target.bytes).contains(&self.filled);
-            if pauses || self.filled - self.synced >= FILL_SYNC_BYTES {
-                self.target.file.sync_data().map_err(|error| StorageError::sync(&self.target.path, error))?;
-                self.synced = self.filled;
+            if self.filled >= stop || self.filled - synced >= FILL_SYNC_BYTES {
+                self.file.sync_data().map_err(|error| StorageError::sync(&self.path, error))?;
+                synced = self.filled;
             }
         }
-        Ok(self.filled == self.target.bytes)
+        Ok(())
+    }
+
+    /// Gives a new file its whole length, if possible without writing the rest.
+    ///
+    /// # Errors
+    /// The disk's errors; the call may be repeated.
+    pub fn allocate(&mut self) -> Result<(), StorageError> {
+        match self.file.allocate(self.bytes) {
+            Err(error) if error.kind() == std::io::ErrorKind::Unsupported => self.fill(u64::MAX),
+            done => done.map_err(|error| StorageError::io("allocate", &self.path, error)),
+        }
     }
 }
 

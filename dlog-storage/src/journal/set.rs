@@ -2,8 +2,9 @@
 //! next one, which is prepared in advance, and spare ones for reuse.
 
 mod erasing;
+mod preparing;
 
-use super::file::{FIRST_GROUP_AT, Filling, JournalFile, encode_header, file_name};
+use super::file::{FIRST_GROUP_AT, JournalFile, file_name};
 use super::format::{GROUP_ALIGN, GroupKind};
 use super::group::{GroupBuilder, GroupContext, GroupPlace};
 use crate::disk::{Disk, DiskFile};
@@ -12,6 +13,7 @@ use dlog_core::limits::{JOURNAL_FILE_BYTES, JOURNAL_FILES_MAX, JOURNAL_FIRST_FIL
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::write::ReplicaWrite;
 use dlog_core::{ClusterId, ShardId};
+use preparing::Maker;
 
 /// A position in the journal after a group. The next group begins here or in a later file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,7 +67,7 @@ pub struct IdleFile {
 
 enum Next<F> {
     None,
-    Filling(Filling<F>),
+    Filling(JournalFile<F>),
     Ready(JournalFile<F>),
 }
 
@@ -90,6 +92,8 @@ pub struct Journal<D: Disk> {
     next: Next<D::File>,
     /// Files up to this generation are removed instead of reused (`set/erasing.rs`).
     erase_through: u64,
+    /// The zeros that [`Journal::keep_up`] may write.
+    zeros_due: u64,
     builder: GroupBuilder,
 }
 
@@ -132,7 +136,7 @@ impl<D: Disk> Journal<D> {
             None => {
                 let bytes = if start.first { options.first_file_bytes } else { options.file_bytes };
                 let mut filling = maker.begin(start.generation, bytes)?;
-                while !filling.fill(u64::MAX)? {}
+                filling.fill(u64::MAX)?;
                 maker.finish(filling)?
             }
         };
@@ -150,6 +154,7 @@ impl<D: Disk> Journal<D> {
             spare,
             next: Next::None,
             erase_through: 0,
+            zeros_due: 0,
             builder: GroupBuilder::default(),
             disk,
         };
@@ -162,7 +167,7 @@ impl<D: Disk> Journal<D> {
         assert!(self.position + GROUP_ALIGN <= self.current.bytes, "the last block is kept for a seal");
         let next = match &self.next {
             Next::None => None,
-            Next::Filling(filling) => Some(filling.target.generation),
+            Next::Filling(filling) => Some(filling.generation),
             Next::Ready(file) => Some(file.generation),
         };
         let generations: Vec<u64> =
@@ -200,7 +205,7 @@ impl<D: Disk> Journal<D> {
         let idle: u64 = self.old.iter().chain(&self.spare).map(|file| file.bytes).sum();
         let next = match &self.next {
             Next::None => 0,
-            Next::Filling(filling) => filling.target.bytes,
+            Next::Filling(filling) => filling.bytes,
             Next::Ready(file) => file.bytes,
         };
         idle + next + self.current.bytes
@@ -220,54 +225,6 @@ impl<D: Disk> Journal<D> {
     /// never be written.
     pub fn fits(&self, bytes: u64) -> bool {
         bytes + self.options.reserve_bytes + GROUP_ALIGN + FIRST_GROUP_AT <= self.options.file_bytes
-    }
-
-    /// Continues to prepare the next file, and writes about `budget` bytes at most. Returns `true`
-    /// if the next file is ready, or if no further file is allowed.
-    ///
-    /// # Errors
-    /// The disk's errors, for instance [`StorageError::Full`]. Nothing is lost, and the call may be
-    /// repeated.
-    pub fn prepare(&mut self, budget: u64) -> Result<bool, StorageError> {
-        let maker = Maker { disk: &self.disk, dir: &self.dir, cluster: self.cluster, shard: self.shard };
-        match &mut self.next {
-            Next::Ready(_) => return Ok(true),
-            Next::Filling(filling) => {
-                if !filling.fill(budget)? {
-                    return Ok(false);
-                }
-                let Next::Filling(filling) = std::mem::replace(&mut self.next, Next::None) else {
-                    unreachable!("just seen")
-                };
-                self.next = Next::Ready(maker.finish(filling)?);
-            }
-            Next::None => {
-                let generation = self.current.generation + 1;
-                if let Some(file) = self.spare.pop() {
-                    self.next = Next::Ready(maker.recycle(file, generation)?);
-                } else if self.old.len() + 1 < self.options.files_max {
-                    self.next = Next::Filling(maker.begin(generation, self.options.file_bytes)?);
-                    return Ok(false);
-                }
-            }
-        }
-        Ok(true)
-    }
-
-    /// Prepares the next file in proportion to the use of the current one, so that it is ready when
-    /// three quarters of the current one are used. A faster pace would make a new node write more
-    /// zeros than records, and every ack would wait for them.
-    ///
-    /// # Errors
-    /// The same as for [`Journal::prepare`].
-    pub fn keep_up(&mut self) -> Result<(), StorageError> {
-        let used = self.position as f64 / (0.75 * self.current.bytes as f64);
-        let due = match &self.next {
-            Next::Ready(_) => 0,
-            Next::Filling(filling) => filling.missing((used * self.options.file_bytes as f64) as u64),
-            Next::None => 1,
-        };
-        if due > 0 { self.prepare(due).map(drop) } else { Ok(()) }
     }
 
     /// Writes and syncs one group, which is durable when this returns. `commits` has one commit
@@ -295,6 +252,7 @@ impl<D: Disk> Journal<D> {
         let synced = if unsynced { Ok(()) } else { self.current.file.sync_data() };
         synced.map_err(|error| GroupFailure::InDoubt(StorageError::sync(&self.current.path, error)))?;
         self.position += bytes;
+        self.note_group(bytes);
         self.last_number = place.number;
         self.last_crc = crc;
         self.sealed = false;
@@ -362,7 +320,7 @@ impl<D: Disk> Journal<D> {
         if bytes + reserve <= self.room_in_current() {
             return Ok(());
         }
-        while !self.prepare(u64::MAX)? {}
+        self.prepare_at_once()?;
         if !matches!(self.next, Next::Ready(_)) {
             return Err(StorageError::JournalFull { needed: bytes });
         }
@@ -397,64 +355,6 @@ pub enum GroupFailure {
     /// The group may or may not be durable. No later group may be written, and the process must
     /// end.
     InDoubt(StorageError),
-}
-
-/// Creates and reuses journal files.
-struct Maker<'a, D> {
-    disk: &'a D,
-    dir: &'a str,
-    cluster: ClusterId,
-    shard: ShardId,
-}
-
-impl<D: Disk> Maker<'_, D> {
-    fn path(&self, generation: u64) -> String {
-        format!("{}/{}", self.dir, file_name(generation))
-    }
-
-    fn begin(&self, generation: u64, bytes: u64) -> Result<Filling<D::File>, StorageError> {
-        let path = format!("{}.tmp", self.path(generation));
-        match self.disk.remove(&path) {
-            Ok(()) => {}
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
-            Err(error) => return Err(StorageError::io("remove", &path, error)),
-        }
-        let file = self.disk.create(&path).map_err(|error| StorageError::io("create", &path, error))?;
-        Ok(Filling::new(JournalFile { generation, bytes, path, file }))
-    }
-
-    /// Gives a filled file its name. The content is synced first, then the name.
-    fn finish(&self, filling: Filling<D::File>) -> Result<JournalFile<D::File>, StorageError> {
-        let mut ready = filling.target;
-        self.write_header(&ready)?;
-        ready.file.sync_data().map_err(|error| StorageError::sync(&ready.path, error))?;
-        let path = self.path(ready.generation);
-        self.disk.rename(&ready.path, &path).map_err(|error| StorageError::io("rename", &ready.path, error))?;
-        self.disk.sync_dir(self.dir).map_err(|error| StorageError::sync(self.dir, error))?;
-        // A file is saved from another program's removal only under the name by which it was opened.
-        ready.file = self.disk.open(&path).map_err(|error| StorageError::io("open", &path, error))?;
-        ready.path = path;
-        Ok(ready)
-    }
-
-    /// Reuses a spare file under a new generation, which makes its old groups invalid.
-    fn recycle(&self, old: IdleFile, generation: u64) -> Result<JournalFile<D::File>, StorageError> {
-        let (from, path) = (self.path(old.generation), self.path(generation));
-        self.disk.rename(&from, &path).map_err(|error| StorageError::io("rename", &from, error))?;
-        self.disk.sync_dir(self.dir).map_err(|error| StorageError::sync(self.dir, error))?;
-        let file = self.disk.open(&path).map_err(|error| StorageError::io("open", &path, error))?;
-        let ready = JournalFile { generation, bytes: old.bytes, path, file };
-        self.write_header(&ready)?;
-        // Before the file has its first group, only this header proves to a start that the file is
-        // the one in the checkpoint.
-        ready.file.sync_data().map_err(|error| StorageError::sync(&ready.path, error))?;
-        Ok(ready)
-    }
-
-    fn write_header(&self, file: &JournalFile<D::File>) -> Result<(), StorageError> {
-        let header = encode_header(self.cluster, self.shard, file.generation, file.bytes);
-        file.file.write_at(&[&header], 0).map_err(|error| StorageError::io("write", &file.path, error))
-    }
 }
 
 #[cfg(test)]

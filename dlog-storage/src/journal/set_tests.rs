@@ -46,8 +46,8 @@ fn the_next_file_is_made_ready_in_slices() {
 /// Or every ack on the disk would wait until a whole file is written.
 #[test]
 fn a_new_file_is_synced_in_slices() {
-    // A sync for each small slice, or for each MiB of a large one and the header.
-    for (budget, syncs) in [(256 << 10, 20), (u64::MAX, 6)] {
+    // A sync for each small slice, or for each MiB of a large one; and one for the header.
+    for (budget, syncs) in [(256 << 10, 21), (u64::MAX, 6)] {
         let disk = SimDisk::with_seed(1);
         let mut journal = journal_with(&disk, JournalOptions { file_bytes: 5 << 20, ..OPTIONS });
         let before = disk.stats().syncs;
@@ -68,9 +68,27 @@ fn the_next_file_is_ready_before_this_one_is_full_and_not_long_before() {
         let left = (2 << 20) - journal.position().position;
         groups += 1;
         let (ready, written) = (matches!(journal.next, Next::Ready(_)), disk.stats().written_bytes - before);
-        assert_eq!(ready, left <= (2 << 20) / 4, "{left} bytes are left");
+        assert_eq!(ready, groups >= 384, "{left} bytes are left");
         assert!(written <= groups * 4096 * 4 + (256 << 10), "{written} bytes for {groups} groups");
     }
+}
+
+#[test]
+fn large_groups_cost_no_zeros_and_later_zeros_spare_them() {
+    let disk = SimDisk::with_seed(1);
+    let mut journal = journal_with(&disk, JournalOptions { first_file_bytes: 2 << 20, file_bytes: 4 << 20, ..OPTIONS });
+    let (start, before, mut large) = (journal.position(), disk.stats().written_bytes, vote(1));
+    let mut maker = crate::testing::FrameMaker::of(large[0].log, Default::default());
+    for _ in 0..30 {
+        large[0].ops = vec![WriteOp::Append(vec![maker.filled(100_000)])];
+        journal.append(&large, &[LogIndex(0)]).expect("appended");
+        journal.keep_up().expect("prepared");
+    }
+    assert!(disk.stats().written_bytes - before < 3_200_000 && !journal.current.is_filled());
+    while !journal.prepare(1).expect("prepared") {}
+    let owner = (ClusterId([7; 16]), ShardId(0));
+    let scan = crate::journal::scan_journal(&disk, "j", owner, start, &[1, 2], Default::default(), &mut |_, _| {});
+    assert_eq!((scan.expect("whole").end, journal.current.is_filled()), (journal.position(), true));
 }
 
 #[test]
@@ -130,7 +148,8 @@ fn erasing_leaves_no_file_with_an_old_group() {
     }
     // One file of each kind: spare, old, current, and a reused one that is ready.
     journal.recycle_before(3).expect("recycled");
-    assert!(journal.prepare(0).expect("prepared") && !journal.leave_marked_file().expect("nothing to do"));
+    while !journal.prepare(0).expect("prepared") {}
+    assert!(!journal.leave_marked_file().expect("nothing to do"));
 
     journal.begin_erasing().expect("begun");
     while journal.leave_marked_file().expect("left") {

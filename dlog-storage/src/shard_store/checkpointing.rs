@@ -18,12 +18,28 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 /// A replica's producers as of an index.
 pub type ProducerTable = (ReplicaId, LogIndex, Bytes);
 
+/// What the journal's side gives the segments' side for a checkpoint.
+#[derive(Debug)]
+pub struct CheckpointStart {
+    pub(super) tables: Vec<ProducerTable>,
+    /// The replicas to whose segments the journal's side goes on writing.
+    pub(super) direct: BTreeSet<ReplicaId>,
+}
+
 /// An unfinished checkpoint. First large tables are stored, then the shard's state is captured,
 /// then its folders and logs are synced.
 pub(super) struct Making {
     /// Replicas whose tables are too large for the checkpoint itself.
     large: VecDeque<ReplicaId>,
     captured: Option<Captured>,
+}
+
+impl Making {
+    pub(super) fn note_synced(&mut self, replica: ReplicaId) {
+        if let Some(captured) = &mut self.captured {
+            captured.logs.remove(&replica);
+        }
+    }
 }
 
 /// The shard as of one journal position.
@@ -33,7 +49,7 @@ struct Captured {
     dirs: VecDeque<String>,
     /// Logs to sync. If one is truncated, reset or deleted in the meantime, the journal after the
     /// position has a record of it.
-    logs: VecDeque<ReplicaId>,
+    logs: BTreeSet<ReplicaId>,
 }
 
 /// The result of closing the segments' side.
@@ -51,12 +67,16 @@ impl<D: Disk> SegmentSide<D> {
     ///
     /// # Errors
     /// The same as for [`SegmentSide::write_out`].
-    pub fn begin_checkpoint(&mut self, tables: Vec<ProducerTable>) -> Result<(), StorageError> {
+    pub fn begin_checkpoint(
+        &mut self,
+        CheckpointStart { tables, direct }: CheckpointStart,
+    ) -> Result<(), StorageError> {
         self.usable()?;
         self.making = None;
         self.apply_pending()?;
         // The journal's side has stopped writing to these segments, and all its frames are adopted.
-        self.replicas.values_mut().filter_map(|known| known.log.as_mut()).for_each(Log::release);
+        let released = self.replicas.iter_mut().filter(|(replica, _)| !direct.contains(replica));
+        released.filter_map(|(_, known)| known.log.as_mut()).for_each(Log::release);
         for (replica, index, table) in tables {
             // A table that is older than the replica's current one is skipped. This happens after a
             // snapshot was installed.
@@ -113,7 +133,7 @@ impl<D: Disk> SegmentSide<D> {
         if mutants::is(Mutant::CheckpointBeforeSegments) {
             captured.logs.clear();
         }
-        if let Some(replica) = captured.logs.pop_front() {
+        if let Some(replica) = captured.logs.pop_first() {
             self.sync_log(replica)?;
             return Ok(false);
         }
@@ -228,7 +248,7 @@ impl<D: Disk> SegmentSide<D> {
     /// The same as for [`SegmentSide::checkpoint_slice`]. The next start then recovers as after a
     /// crash.
     pub fn close(&mut self, tables: Vec<ProducerTable>) -> Result<ClosedSegments, StorageError> {
-        self.begin_checkpoint(tables)?;
+        self.begin_checkpoint(CheckpointStart { tables, direct: BTreeSet::new() })?;
         while self.is_checkpointing() {
             self.checkpoint_slice(usize::MAX)?;
         }

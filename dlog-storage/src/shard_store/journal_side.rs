@@ -2,7 +2,7 @@
 //! the journal in one group, and passes them to the segments' side. Acks wait only for this side.
 
 use super::direct_write::{self, DirectWriter, Placement};
-use super::{ClosedSegments, Poison, ProducerTable, StoreStats, unknown};
+use super::{CheckpointStart, ClosedSegments, Poison, ProducerTable, StoreStats, unknown};
 use crate::checkpoint::{Tombstone, TombstoneKind};
 use crate::disk::Disk;
 use crate::error::StorageError;
@@ -144,7 +144,7 @@ impl<D: Disk> JournalSide<D> {
             self.direct_write.settle();
         }
         let group = DurableGroup { writes: std::mem::take(writes), position: self.journal.position(), direct };
-        group.created().for_each(|replica| self.direct_write.created(replica));
+        group.created().for_each(|replica| self.direct_write.created(replica, group.position.number));
         self.appended.extend(group.appended());
         for (replica, meta) in metas {
             match meta.deleted {
@@ -212,13 +212,35 @@ impl<D: Disk> JournalSide<D> {
     /// Prepares a checkpoint with these tables, so that later snapshots can't bring older ones.
     /// Call it before [`SegmentSide::begin_checkpoint`](super::SegmentSide::begin_checkpoint). The
     /// segments' side must get the tables after all earlier groups.
-    pub fn note_tables(&mut self, tables: &[ProducerTable]) {
-        self.direct_write.checkpoint_begins();
-        for (replica, index, _) in tables {
+    pub fn note_tables(&mut self, tables: Vec<ProducerTable>) -> CheckpointStart {
+        for (replica, index, _) in &tables {
             if let Some(meta) = self.metas.get_mut(replica).filter(|meta| meta.takes_table(*index)) {
                 meta.label_producers(*index);
             }
         }
+        CheckpointStart { tables, direct: self.direct_write.checkpoint_begins(&self.metas) }
+    }
+
+    /// Writes all frames of these replicas directly from now on, and of the others only large writes.
+    pub fn write_once(&mut self, replicas: BTreeSet<ReplicaId>) {
+        self.direct_write.once = replicas;
+    }
+
+    /// Whether [`JournalSide::write_once`] would have an effect on this replica.
+    pub fn can_write_once(&self, replica: ReplicaId) -> bool {
+        self.direct_write.can_write_once(replica)
+    }
+
+    /// Notes that the segments' side has written out this group, and so has made its replicas' folders.
+    pub fn note_written(&mut self, group: GroupNumber) {
+        self.direct_write.note_written(group.0);
+    }
+
+    /// Whether the journal may be full before a checkpoint has synced so many bytes at the pace of
+    /// new records.
+    pub fn is_short_of(&self, bytes: u64) -> bool {
+        let options = self.journal.options();
+        options.files_max.saturating_sub(self.journal.used_files() + 1) as u64 * options.file_bytes <= bytes
     }
 
     /// Frees the journal files that no checkpoint needs. Call it after each checkpoint.
@@ -287,11 +309,12 @@ impl<D: Disk> JournalSide<D> {
         self.journal.prepare(bytes).map_err(|error| self.poison.judge(error))
     }
 
-    /// Prepares as much of the next journal file as is due after each group.
+    /// Prepares as much of the next journal file as is due after each group. Returns about how many
+    /// bytes that took.
     ///
     /// # Errors
     /// The same as for [`JournalSide::prepare`].
-    pub fn keep_up(&mut self) -> Result<(), StorageError> {
+    pub fn keep_up(&mut self) -> Result<u64, StorageError> {
         self.usable()?;
         self.journal.keep_up().map_err(|error| self.poison.judge(error))
     }

@@ -16,6 +16,7 @@ use crate::log_state::LogState;
 use crate::reader::LogReader;
 use crate::recovery::{LogMaker, ShardPaths, Slots};
 use crate::replica_meta::ReplicaMeta;
+use crate::segment::SEGMENT_HEADER_BYTES;
 use bytes::Bytes;
 use dlog_core::compaction::CompactionState;
 use dlog_core::tier::TierState;
@@ -256,11 +257,29 @@ impl<D: Disk> SegmentSide<D> {
     /// [`StorageError::SyncFailed`] and others of [`Log::sync`]; they make the store unusable.
     pub fn sync_ahead(&mut self) -> Result<(), StorageError> {
         self.usable()?;
-        self.write_back.take_next().map_or(Ok(()), |replica| self.sync_log(replica))
+        self.write_back.due().map_or(Ok(()), |replica| self.sync_log(replica))
     }
 
-    pub(super) fn sync_log(&mut self, replica: ReplicaId) -> Result<(), StorageError> {
+    /// The bytes that have left [`SegmentSide::unsynced_bytes`] so far.
+    pub fn synced_bytes(&self) -> u64 {
+        self.write_back.done
+    }
+
+    /// A log that is worth [`SegmentSide::sync_log`], if a sync should have about `part` bytes.
+    pub fn ready_for_sync(&self, part: u64) -> Option<ReplicaId> {
+        self.write_back.ready(part)
+    }
+
+    /// Syncs a log, which an unfinished checkpoint then needn't do.
+    ///
+    /// # Errors
+    /// The same as for [`SegmentSide::sync_ahead`].
+    pub fn sync_log(&mut self, replica: ReplicaId) -> Result<(), StorageError> {
+        self.usable()?;
         self.write_back.synced(replica);
+        if let Some(making) = &mut self.making {
+            making.note_synced(replica);
+        }
         let log = self.replicas.get_mut(&replica).and_then(|known| known.log.as_mut());
         log.map_or(Ok(()), Log::sync).map_err(|error| self.poison.set(error))
     }
@@ -306,6 +325,9 @@ impl<D: Disk> SegmentSide<D> {
         let known = self.replicas.get_mut(&replica).ok_or_else(|| unknown(replica))?;
         let log = known.log.as_mut().ok_or_else(|| unknown(replica))?;
         log.adopt_frames(placement.generation, placement.position, frames)?;
+        if placement.position == SEGMENT_HEADER_BYTES as u64 {
+            self.write_back.ended_segment(replica);
+        }
         // Readers go to leaders, so the page cache is left to them. A leader has voted for itself.
         if known.meta.state.vote != Some(replica) {
             log.evict_if_unread(placement.position);

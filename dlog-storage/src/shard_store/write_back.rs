@@ -4,16 +4,15 @@
 //! freed only then. If there were many unsynced bytes, the journal could be full before the
 //! checkpoint is finished, and every ack would wait.
 //!
-//! Acks also wait during each of these syncs. Under a light load, a log is therefore synced early,
-//! in small parts. Under a heavy load, so many syncs would cost throughput.
+//! Acks also wait during each of these syncs. So the caller paces them, and only an exceeded bound
+//! makes one due at once.
 
 use dlog_core::ReplicaId;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Under a light load, a log is synced at this part of its bound: an eighth.
-const EARLY_PART: u64 = 8;
-/// The load is light if at most this part of a log's bound is written between two chances to sync.
-const LIGHT_PART: u64 = 4;
+/// With so many parts unsynced, half a part is worth a sync. Logs that grow alike would otherwise leave
+/// so much that the system writes it all back at once.
+const PARTS_BEFORE_HALVES: u64 = 48;
 
 /// A log's unsynced bytes.
 #[derive(Clone, Copy, Debug)]
@@ -25,8 +24,8 @@ struct Owed {
 
 /// The logs with unsynced bytes.
 ///
-/// Invariants (`assert_invariants`): `by_age` has each log of `owed` once, `total` is the sum of
-/// their bytes, and `large` are those with `log_max` or more.
+/// Invariants (`assert_invariants`): `by_age` and `by_size` have each log of `owed` once, and
+/// `total` is the sum of their bytes.
 #[derive(Debug)]
 pub(super) struct WriteBack {
     log_max: u64,
@@ -34,21 +33,21 @@ pub(super) struct WriteBack {
     logs_max: usize,
     owed: BTreeMap<ReplicaId, Owed>,
     by_age: BTreeMap<u64, ReplicaId>,
-    large: BTreeSet<ReplicaId>,
+    by_size: BTreeSet<(u64, ReplicaId)>,
+    /// Logs that have left a segment for a direct one. No further bytes will make them large.
+    ended: BTreeSet<ReplicaId>,
     total: u64,
     next: u64,
-    /// Bytes that were written since the last chance to sync.
-    fresh: u64,
-    /// A log of these writes that is worth an early sync.
-    early: Option<ReplicaId>,
+    /// The bytes that have been synced or deleted so far.
+    pub(super) done: u64,
 }
 
 impl WriteBack {
     /// The bounds are the unsynced bytes of one log, those of all logs, and the number of unsynced
     /// logs.
     pub(super) fn new(log_max: u64, shard_max: u64, logs_max: usize) -> WriteBack {
-        let (owed, by_age, large) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
-        WriteBack { log_max, shard_max, logs_max, owed, by_age, large, total: 0, next: 0, fresh: 0, early: None }
+        let (owed, by_age, by_size, ended) = Default::default();
+        WriteBack { log_max, shard_max, logs_max, owed, by_age, by_size, ended, total: 0, next: 0, done: 0 }
     }
 
     /// Notes that a log was written to and now has `bytes` unsynced bytes.
@@ -60,21 +59,23 @@ impl WriteBack {
             self.next += 1;
         }
         self.total = self.total + bytes - owed.bytes;
-        self.fresh += bytes.saturating_sub(owed.bytes);
+        self.by_size.remove(&(owed.bytes, replica));
+        self.by_size.insert((bytes, replica));
         owed.bytes = bytes;
-        if bytes >= self.log_max / EARLY_PART {
-            self.early = Some(replica);
-        }
-        if bytes >= self.log_max {
-            self.large.insert(replica);
-        }
+    }
+
+    /// Notes that a log goes on in a new direct segment.
+    pub(super) fn ended_segment(&mut self, replica: ReplicaId) {
+        self.ended.insert(replica);
     }
 
     /// Notes that a log was synced or deleted.
     pub(super) fn synced(&mut self, replica: ReplicaId) {
+        self.ended.remove(&replica);
         if let Some(owed) = self.owed.remove(&replica) {
             self.by_age.remove(&owed.since);
-            self.large.remove(&replica);
+            self.by_size.remove(&(owed.bytes, replica));
+            self.done += owed.bytes;
             self.total -= owed.bytes;
         }
     }
@@ -88,17 +89,19 @@ impl WriteBack {
     /// the log with the oldest unsynced write.
     pub(super) fn due(&self) -> Option<ReplicaId> {
         let oldest = || self.by_age.first_key_value().map(|(_, replica)| *replica);
-        self.large
-            .first()
-            .copied()
+        self.largest(self.log_max)
             .or_else(|| oldest().filter(|_| self.total > self.shard_max || self.owed.len() > self.logs_max))
     }
 
-    /// The log to sync at this chance: one that is due, or an early one.
-    pub(super) fn take_next(&mut self) -> Option<ReplicaId> {
-        let is_light = std::mem::take(&mut self.fresh) <= self.log_max / LIGHT_PART;
-        let early = self.early.take().filter(|replica| is_light && self.owed.contains_key(replica));
-        self.due().or(early)
+    /// A log that is worth a sync, if that should have about `part` bytes.
+    pub(super) fn ready(&self, part: u64) -> Option<ReplicaId> {
+        let part = part.min(self.log_max / 2);
+        self.largest(if self.total / PARTS_BEFORE_HALVES >= part { part / 2 } else { part })
+            .or_else(|| self.ended.first().copied())
+    }
+
+    fn largest(&self, least: u64) -> Option<ReplicaId> {
+        self.by_size.last().filter(|(bytes, _)| *bytes >= least).map(|(_, replica)| *replica)
     }
 
     #[cfg(test)]
@@ -106,8 +109,7 @@ impl WriteBack {
         assert!(self.by_age.iter().all(|(since, replica)| self.owed[replica].since == *since));
         assert_eq!(self.by_age.len(), self.owed.len());
         assert_eq!(self.total, self.owed.values().map(|owed| owed.bytes).sum::<u64>());
-        let large = self.owed.iter().filter(|(_, owed)| owed.bytes >= self.log_max);
-        assert!(large.map(|(replica, _)| replica).eq(&self.large));
+        assert_eq!(self.by_size, self.owed.iter().map(|(replica, owed)| (owed.bytes, *replica)).collect());
     }
 }
 
@@ -131,18 +133,6 @@ mod tests {
         owing.wrote(ReplicaId(3), 1);
         owing.wrote(ReplicaId(2), 1);
         assert_eq!(owing.due(), Some(ReplicaId(9)), "more than two of them");
-    }
-
-    #[test]
-    fn a_log_is_synced_early_only_under_a_light_load() {
-        let (mut owing, log) = (WriteBack::new(800, 8000, 2), ReplicaId(1));
-        for (unsynced, is_synced) in [(60, false), (120, true), (300, false), (600, false), (900, true)] {
-            owing.wrote(log, unsynced);
-            assert_eq!(owing.take_next(), is_synced.then_some(log), "{unsynced}");
-            if is_synced {
-                owing.synced(log);
-            }
-        }
     }
 
     proptest! {

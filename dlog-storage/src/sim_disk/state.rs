@@ -232,14 +232,17 @@ impl State {
     }
 
     pub(super) fn crash(&mut self) {
+        if let lose @ (LoseUnsynced::JournalDisk | LoseUnsynced::DataDisk) = self.options.lose_unsynced {
+            let kept = self.unsynced().into_iter().filter(|it| it.is_of_journal() == (lose == LoseUnsynced::DataDisk));
+            return self.crash_keeping(&kept.collect());
+        }
         self.lose_process();
         if self.options.lose_unsynced == LoseUnsynced::Nothing {
             return self.refresh_named();
         }
         let mut random = self.random.fork();
-        match self.options.lose_unsynced {
-            LoseUnsynced::All | LoseUnsynced::Nothing => {}
-            LoseUnsynced::Random => self.settle(|_| random.bool()),
+        if self.options.lose_unsynced == LoseUnsynced::Random {
+            self.settle(|_| random.bool());
         }
         self.lose_names();
         let lose = self.options.lose_unsynced;

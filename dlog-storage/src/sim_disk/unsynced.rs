@@ -32,6 +32,16 @@ pub enum Unsynced {
     },
 }
 
+impl Unsynced {
+    /// Whether it would be on the journal's own disk.
+    pub fn is_of_journal(&self) -> bool {
+        match self {
+            Unsynced::Sector { file, .. } | Unsynced::Length { file } => file.contains("/journal/"),
+            Unsynced::Names { names, .. } => names.iter().any(|name| name.contains("/journal/")),
+        }
+    }
+}
+
 impl SimDisk {
     /// All unsynced changes: first those of names, from the oldest, then those of files. Sectors of
     /// a failed sync are left out, because a power loss always loses them.
@@ -71,7 +81,7 @@ impl State {
         name.unwrap_or_else(|| format!("#{inode}"))
     }
 
-    fn unsynced(&self) -> Vec<Unsynced> {
+    pub(super) fn unsynced(&self) -> Vec<Unsynced> {
         let mut all = Vec::new();
         for (number, change) in self.pending.iter().enumerate() {
             let names = change.changes.iter().map(|(name, _)| name.clone()).collect();
@@ -91,7 +101,7 @@ impl State {
         all
     }
 
-    fn crash_keeping(&mut self, kept: &BTreeSet<Unsynced>) {
+    pub(super) fn crash_keeping(&mut self, kept: &BTreeSet<Unsynced>) {
         let labels: Vec<(u64, String)> = self.inodes.keys().map(|inode| (*inode, self.file_label(*inode))).collect();
         let is_kept =
             |number: usize| kept.iter().any(|at| matches!(at, Unsynced::Names { number: n, .. } if *n == number));

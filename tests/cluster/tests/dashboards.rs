@@ -184,6 +184,7 @@ fn every_reason_of_health_is_explained() {
         "dlog-node/src/cluster/health_issues.rs",
         "dlog-node/src/cluster/health_issues/addresses.rs",
         "dlog-node/src/cluster/health_issues/damage.rs",
+        "dlog-node/src/cluster/health_issues/disks.rs",
         "dlog-node/src/cluster/health_issues/fullness.rs",
         "dlog-node/src/cluster/health_issues/tier.rs",
         "dlog-node/src/cluster/queues.rs",

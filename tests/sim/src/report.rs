@@ -103,6 +103,8 @@ pub struct Counts {
     pub disk_full: u64,
     /// Ballasts given back.
     pub ballasts: u64,
+    /// Windows in which a log skipped the journal, because its disk seemed saturated.
+    pub written_once: u64,
     /// Times at which replicas were told that their disk is stuck.
     pub stuck: u64,
     /// Processes that ended because their disk didn't answer.

@@ -450,8 +450,8 @@ impl World {
         was.disk.crash();
         // Group 0's state goes back to its last sync, or stays as it was: both are allowed.
         let goes_back = match lose {
-            LoseUnsynced::Nothing => false,
-            LoseUnsynced::All => true,
+            LoseUnsynced::Nothing | LoseUnsynced::JournalDisk => false,
+            LoseUnsynced::All | LoseUnsynced::DataDisk => true,
             LoseUnsynced::Random => self.fault_random.bool(),
         };
         if goes_back {

@@ -137,6 +137,7 @@ impl CommitterPort for Port {
             CommitterOutput::NoRoom(error) | CommitterOutput::NoCheckpoint(error) => self.disk_full = Some(error),
             CommitterOutput::Begins(_)
             | CommitterOutput::Rests
+            | CommitterOutput::Load(_)
             | CommitterOutput::Committed(_)
             | CommitterOutput::Room(_)
             | CommitterOutput::Waits(_) => {}

@@ -81,6 +81,8 @@ fn bound_of_mutant(mutant: Mutant) -> (Place, u64) {
         Mutant::RecycledBeforeCheckpoint => (mixed, 250),
         Mutant::CheckpointBeforeSegments | Mutant::DirectoryUnsynced => (mixed, 30),
         Mutant::PlacedUnsynced => (Place::Cluster(Shape::PowerLoss), 60),
+        Mutant::OneSegmentSynced | Mutant::AllocatedUnsynced => (Place::Cluster(Shape::PowerLoss), 150),
+        Mutant::NewFolderUnsynced => (Place::Cluster(Shape::PowerLoss), 300),
         Mutant::EqualBytesSkipped => (bad_disks, 150),
         Mutant::UnprovedGroupDropped => (mixed, 20),
         Mutant::RecycledTooSoon | Mutant::BadGroupDropped => (Place::Decay, 400),

@@ -3,7 +3,9 @@
 
 use dlog_core::write::ReplicaWrite;
 use dlog_core::{MonotonicTime, ReplicaId, TimestampMs};
-use dlog_shard::{Backlog, Committer, CommitterMessage, CommitterOptions, CommitterOutput, CommitterPort};
+use dlog_shard::{
+    Backlog, BudgetOptions, Committer, CommitterMessage, CommitterOptions, CommitterOutput, CommitterPort,
+};
 use dlog_shard::{Flusher, FlusherMessage, FlusherOutput, FlusherPort, Next};
 use dlog_storage::{LogReader, ShardStore, SimDisk, SpaceKeeper, StorageError, WrittenOut};
 use std::collections::{BTreeMap, VecDeque};
@@ -22,6 +24,13 @@ const COMMITTER: CommitterOptions = CommitterOptions {
     removal_every: Duration::ZERO,
     ballast_after: Duration::ZERO,
     erase_after: Duration::from_secs(1),
+    budget: BudgetOptions {
+        window: Duration::from_millis(50),
+        group_bytes_min: 0,
+        time_per_log: Duration::from_micros(200),
+        enough_log_bytes: 4 << 10,
+        has_journal_disk: false,
+    },
 };
 /// Bytes that segments may be behind the journal: some groups.
 const BEHIND_BYTES_MAX: usize = 128 << 10;
@@ -41,6 +50,8 @@ pub struct Store {
     pub to_flusher: VecDeque<FlusherMessage>,
     /// Readers of the logs that are written out.
     pub readers: BTreeMap<ReplicaId, LogReader<SimDisk>>,
+    /// How long a group seems to take to the committer.
+    pub group_time: Duration,
 }
 
 impl Store {
@@ -60,6 +71,7 @@ impl Store {
             to_committer: VecDeque::new(),
             to_flusher: VecDeque::new(),
             readers,
+            group_time: Duration::ZERO,
         }
     }
 
@@ -74,7 +86,14 @@ impl Store {
 
     /// The committer's turn. `is_awaited` and `owed` are what its [`CommitterPort`] answers.
     pub fn commit(&mut self, now: MonotonicTime, is_awaited: bool, owed: usize) -> Turn<CommitterOutput> {
-        let mut port = JournalPort { queue: &mut self.to_committer, outputs: Vec::new(), now, is_awaited, owed };
+        let mut port = JournalPort {
+            queue: &mut self.to_committer,
+            outputs: Vec::new(),
+            now,
+            group_time: self.group_time,
+            is_awaited,
+            owed,
+        };
         let next = self.committer.turn(now, &mut port);
         (port.outputs, next)
     }
@@ -93,6 +112,7 @@ struct JournalPort<'a> {
     queue: &'a mut VecDeque<CommitterMessage>,
     outputs: Vec<CommitterOutput>,
     now: MonotonicTime,
+    group_time: Duration,
     is_awaited: bool,
     owed: usize,
 }
@@ -103,6 +123,9 @@ impl CommitterPort for JournalPort<'_> {
     }
 
     fn send(&mut self, output: CommitterOutput) {
+        if matches!(output, CommitterOutput::Committed(_)) {
+            self.now = self.now.plus(self.group_time);
+        }
         self.outputs.push(output);
     }
 

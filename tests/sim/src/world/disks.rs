@@ -133,6 +133,11 @@ impl World {
     fn commit(&mut self, node: usize, process: &mut Process) -> Result<(), StorageError> {
         self.interrupt_cut(node, process)?;
         let (now, ballast) = (self.nodes[node].clock(self.schedule.now()), self.has_ballast(node));
+        // In a quarter of the runs the disks seem saturated, so that small writes skip the journal too.
+        if self.options.store.state_logs.group_zero.kept_entries.is_multiple_of(4) {
+            process.shard.store.group_time =
+                Duration::from_millis(25) * (!process.disk.synced.0.is_multiple_of(8)).into();
+        }
         let (outputs, turned) = process.shard.store.commit(now, self.random.u8(0..4) == 0, process.disk.owed);
         let next = match turned {
             Ok(next) => next,
@@ -154,6 +159,7 @@ impl World {
         for output in outputs {
             match output {
                 CommitterOutput::Begins(_) | CommitterOutput::Waits(_) | CommitterOutput::Rests => {}
+                CommitterOutput::Load(load) => self.counts.written_once += load.logs_written_once as u64,
                 CommitterOutput::CheckpointMade => {
                     process.disk.checkpoint_since = None;
                     self.counts.checkpoints += 1;

@@ -210,7 +210,8 @@ impl World {
 
     /// How a power loss treats what wasn't synced.
     pub(crate) fn draw_loss(&mut self) -> LoseUnsynced {
-        if self.fault_random.bool() { LoseUnsynced::All } else { LoseUnsynced::Random }
+        use LoseUnsynced::{All, DataDisk, JournalDisk, Random};
+        [All, All, All, Random, Random, Random, JournalDisk, DataDisk][self.fault_random.usize(..8)]
     }
 
     pub(crate) fn on_tick(&mut self, node: usize, life: u64) -> Result<(), Failure> {

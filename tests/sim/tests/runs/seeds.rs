@@ -42,7 +42,7 @@ fn assert_happened(shape: &str, reports: &[Report], happened: &[(&str, u64)]) {
 #[test]
 fn anything_may_break_and_nothing_acked_is_lost() {
     let reports = run_all(Shape::Mixed, 150, 10_000);
-    let happened: [(&str, u64); 35] = [
+    let happened: [(&str, u64); 36] = [
         ("acks", sum(&reports, |c| c.acked)),
         ("retries that were found", sum(&reports, |c| c.duplicates)),
         ("deaths", sum(&reports, |c| c.deaths)),
@@ -52,6 +52,7 @@ fn anything_may_break_and_nothing_acked_is_lost() {
         ("times with less room told", sum(&reports, |c| c.less_room)),
         ("times with room again", sum(&reports, |c| c.room_again)),
         ("requests refused for want of room", sum(&reports, |c| c.disk_full)),
+        ("logs written once", sum(&reports, |c| c.written_once)),
         ("ballasts given back", sum(&reports, |c| c.ballasts)),
         ("stuck disks", sum(&reports, |c| c.stuck)),
         ("ends for a stuck disk", sum(&reports, |c| c.hopeless)),
