@@ -19,7 +19,7 @@ RUN [ -z "${PACKAGES}" ] \
 # A fixed id, so that volumes keep their owner. A new volume inherits the owner of the directory.
 RUN groupadd --system --gid 7411 dlog \
     && useradd --system --uid 7411 --gid dlog --home-dir /var/lib/dlog --no-create-home --shell /usr/sbin/nologin dlog \
-    && install -d -m 0700 -o dlog -g dlog /var/lib/dlog /etc/dlog /etc/dlog-sql
+    && install -d -m 0700 -o dlog -g dlog /var/lib/dlog /var/lib/dlog-journal /etc/dlog /etc/dlog-sql
 # The pattern takes dlog-sql along if it is built (`make sql`).
 COPY ${BINARY} ${BINARY}-sq[l] /usr/local/bin/
 # The licences of the libraries must go with every copy. Only an image of the development build, which
@@ -51,7 +51,7 @@ RUN make dist sql-dist
 FROM debian:bookworm-slim
 RUN groupadd --system --gid 7411 dlog \
     && useradd --system --uid 7411 --gid dlog --home-dir /var/lib/dlog --no-create-home --shell /usr/sbin/nologin dlog \
-    && install -d -m 0700 -o dlog -g dlog /var/lib/dlog /etc/dlog /etc/dlog-sql
+    && install -d -m 0700 -o dlog -g dlog /var/lib/dlog /var/lib/dlog-journal /etc/dlog /etc/dlog-sql
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build /src/target/dist/dlog /src/target/dist/dlog-sql /usr/local/bin/
 COPY --from=build /src/LICENSE /src/target/THIRD-PARTY.gz /usr/share/doc/dlog/

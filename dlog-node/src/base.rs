@@ -8,6 +8,7 @@ pub mod errors;
 pub mod fatal;
 pub mod grouped_log;
 pub mod handles;
+pub mod journal_dir;
 pub mod limits;
 pub mod listen_on;
 pub mod names;

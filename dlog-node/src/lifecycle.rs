@@ -12,7 +12,7 @@ use crate::api::transactions::courier;
 use crate::auth::Auth;
 use crate::base::clock::Clock;
 use crate::base::config::NodeConfig;
-use crate::base::handles;
+use crate::base::{handles, journal_dir};
 use crate::cluster::cleaner::CleanerThread;
 use crate::cluster::readiness::{Readiness, Running};
 use crate::cluster::reconciler::Reconciler;
@@ -63,7 +63,7 @@ pub struct Node {
     cleaner: CleanerThread,
     outboxes: Arc<Outboxes>,
     hello: Arc<HelloCheck>,
-    _lock: DirectoryLock,
+    _lock: Vec<DirectoryLock>,
 }
 
 /// A node that has locked its directory and doesn't run yet. Listeners can already say what it
@@ -75,7 +75,7 @@ pub struct Starting {
     pub readiness: Arc<Readiness>,
     pub auth: Arc<Auth>,
     clock: Clock,
-    lock: DirectoryLock,
+    lock: Vec<DirectoryLock>,
 }
 
 impl Starting {
@@ -118,7 +118,7 @@ impl Starting {
     /// [`StartError`](crate::base::errors::StartError).
     pub async fn run(self, serve_peers: impl FnOnce(PeerApi)) -> anyhow::Result<Node> {
         let Starting { config, metrics, readiness, auth, clock, lock } = self;
-        let disk = OsDisk::bounded(&config.data_dir, config.handles()?.files)?;
+        let disk = open_disk(&config)?;
         let (formation, formed) = (Formation::begin(&config, &disk)?, Arc::new(OnceLock::new()));
         serve_peers(PeerApi::new(formation.bootstrap(), Arc::clone(&formed), Arc::clone(&auth)));
         let identity = formation.finish(&config, &disk, &readiness).await?;
@@ -315,8 +315,13 @@ pub fn has_identity(data_dir: &std::path::Path) -> bool {
         && OsDisk::new(data_dir).is_ok_and(|disk| !matches!(dlog_storage::identity::load(&disk, ""), Ok(None)))
 }
 
-/// Creates and locks the data directory.
-fn prepare(config: &NodeConfig) -> anyhow::Result<DirectoryLock> {
+fn open_disk(config: &NodeConfig) -> anyhow::Result<OsDisk> {
+    let journals = journal_dir::place(&config.data_dir, config.journal_dir.as_deref())?;
+    Ok(OsDisk::bounded(&config.data_dir, config.handles()?.files)?.with_journals(&journals))
+}
+
+/// Creates and locks the data directory, and the journals' folder.
+fn prepare(config: &NodeConfig) -> anyhow::Result<Vec<DirectoryLock>> {
     handles::warn_if_few(config.file_handles, &config.handles()?);
     // Only the owner may read the records. An existing directory keeps its mode.
     std::fs::DirBuilder::new()
@@ -328,7 +333,7 @@ fn prepare(config: &NodeConfig) -> anyhow::Result<DirectoryLock> {
     if config.insecure && config.certificates.is_none() {
         tracing::warn!("--insecure: authentication is off; anyone who reaches the ports can read and write");
     }
-    Ok(lock)
+    Ok([lock].into_iter().chain(journal_dir::prepare(config)?).collect())
 }
 
 /// A function that opens the two streams to a peer, once.

@@ -144,6 +144,7 @@ pub fn config(data_dir: &Path) -> NodeConfig {
         insecure: false,
         single: false,
         disk_reserve: None,
+        journal_dir: None,
         disk_stall: DISK_STALL,
         transaction_timeout_max: crate::base::config::TRANSACTION_TIMEOUT_MAX,
         kafka_members: crate::base::config::KAFKA_MEMBERS,

@@ -117,6 +117,8 @@ pub const LEVEL_OF_BATCH_SETTINGS: u32 = 7;
 pub const LEVEL_OF_PROTECTION: u32 = 7;
 /// The level from which coordinators have five replicas. An older planner would remove two of them.
 pub const LEVEL_OF_FIVE_COORDINATORS: u32 = 7;
+/// The level from which a node may move its journals to another folder, where no older version finds them.
+pub const LEVEL_OF_JOURNAL_DIR: u32 = 7;
 
 impl CommandBody {
     /// The level that the catalogue must have before such a command may be proposed.

@@ -23,6 +23,7 @@ pub mod identity;
 pub mod index;
 pub mod inspect;
 pub mod journal;
+pub mod journal_dir;
 #[cfg(feature = "rocksdb")]
 pub mod key_index;
 pub mod log;

@@ -3,6 +3,7 @@
 
 use crate::bounded_disk::BoundedDisk;
 use crate::disk::{Disk, DiskFile};
+use crate::journal_dir::Place;
 use dlog_core::{Inodes, TimestampMs};
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, IoSlice};
@@ -31,6 +32,8 @@ pub type OsDisk = BoundedDisk<OsFolder>;
 #[derive(Clone, Debug)]
 pub struct OsFolder {
     root: Arc<PathBuf>,
+    /// The folder that has `shard-N/journal`, if it is another one.
+    journals: Option<Arc<PathBuf>>,
 }
 
 /// An open file of the operating system.
@@ -55,7 +58,18 @@ impl OsDisk {
     /// The system's error if the folder can't be created.
     pub fn bounded(root: impl AsRef<Path>, open_max: usize) -> io::Result<OsDisk> {
         fs::create_dir_all(root.as_ref())?;
-        Ok(BoundedDisk::over(OsFolder { root: Arc::new(root.as_ref().to_owned()) }, open_max))
+        Ok(BoundedDisk::over(OsFolder::at(root), open_max))
+    }
+
+    /// The same disk with its journals in this place. No file may be open yet.
+    pub fn with_journals(self, place: &Place) -> OsDisk {
+        let journals = if let Place::Folder(path) = place { Some(Arc::new(path.into())) } else { None };
+        BoundedDisk::over(OsFolder { journals, ..self.inner().clone() }, self.open_max())
+    }
+
+    /// The journals' folder, unless they are below the root.
+    pub fn journal_dir(&self) -> Option<&Path> {
+        self.inner().journals.as_deref().map(PathBuf::as_path)
     }
 
     /// The folder that paths are relative to.
@@ -65,13 +79,19 @@ impl OsDisk {
 }
 
 impl OsFolder {
+    /// The files below `root`, which needn't exist.
+    pub fn at(root: impl AsRef<Path>) -> OsFolder {
+        OsFolder { root: Arc::new(root.as_ref().to_owned()), journals: None }
+    }
+
     /// An empty path is the root itself. Absolute paths and `..` are errors, because they would
     /// leave the root.
     fn path(&self, relative: &str) -> io::Result<PathBuf> {
         if relative.starts_with('/') || relative.split('/').any(|part| part == "..") {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, format!("path {relative} leaves the folder")));
         }
-        Ok(self.root.join(relative))
+        let is_journal = || relative.starts_with("shard-") && relative.split('/').nth(1) == Some("journal");
+        Ok(self.journals.as_ref().filter(|_| is_journal()).unwrap_or(&self.root).join(relative))
     }
 }
 

@@ -440,7 +440,7 @@ fn sync_file<D: Disk>(disk: &D, path: &str) -> Result<(), StorageError> {
 }
 
 /// Makes the names in a folder and in all its parents durable.
-fn sync_up<D: Disk>(disk: &D, dir: &str) -> Result<(), StorageError> {
+pub(crate) fn sync_up<D: Disk>(disk: &D, dir: &str) -> Result<(), StorageError> {
     let mut dir = dir;
     loop {
         disk.sync_dir(dir).map_err(|error| StorageError::sync(dir, error))?;

@@ -25,6 +25,7 @@ CUSTOM: Object = {
     "tolerations": [{"key": "dlog", "operator": "Exists"}],
     "podLabels": {"team": "data"},
     "persistence.storageClass": "fast",
+    "persistence.journalSize": "2Gi",
     "serviceAccountName": "dlog",
     "tier.url": "s3://history/dlog",
     "tier.endpoint": "http://127.0.0.1:1",
@@ -88,7 +89,7 @@ class Rendering(unittest.TestCase):
         for key in ["imagePullSecrets", "nodeSelector", "tolerations", "serviceAccountName"]:
             self.assertEqual(pod[key], CUSTOM[key])
         self.assertIn("--listen=[::]:7411", pod["containers"][0]["args"])
-        self.assertEqual(nodes["volumeClaimTemplates"][0]["spec"]["storageClassName"], "fast")
+        self.assertEqual([claim["spec"]["storageClassName"] for claim in nodes["volumeClaimTemplates"]], ["fast"] * 2)
         self.assertNotIn("Deployment/dlog-admin", objects)
 
     def test_a_bucket_gets_its_keys_from_a_secret(self) -> None:
@@ -186,11 +187,13 @@ class Running(unittest.TestCase):
         self.assertEqual(self.admin("consume", "orders", "--node", "dlog-1"), "hello\n")
 
     def test_nodes_share_a_folder_as_their_store(self) -> None:
-        self.install({"insecure": True, "tier.url": "file:///mnt/history", "tier.existingClaim": "history"})
+        tier = {"tier.url": "file:///mnt/history", "tier.existingClaim": "history"}
+        self.install({"insecure": True, "persistence.journalSize": "2Gi", **tier})
         for ordinal in range(3):
             self.pods.start(ordinal)
         self.pods.wait_until_ready()
         self.admin("cluster", "health", "--wait")
+        self.assertTrue(any(self.pods.folder.glob("dlog-0/journal/**/*.journal")))
         self.admin("tier", "check")
 
     def test_a_single_node_accepts_writes(self) -> None:

@@ -80,6 +80,10 @@ persistence:
   size: 20Gi
   # The default is the cluster's default class. Its volumes must honour fdatasync.
   storageClass: ""
+  # A second volume for each node's journal, for example 4Gi. It needs 1Gi for each shard.
+  journalSize: ""
+  # The default is storageClass.
+  journalStorageClass: ""
 
 # There is no CPU limit, because a throttled node sends late heartbeats and loses its leaderships.
 # The page cache counts against the memory limit, so it is higher than what the process needs.

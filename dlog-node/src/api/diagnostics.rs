@@ -51,6 +51,7 @@ fn settings(config: &NodeConfig, shards: usize) -> Vec<Setting> {
     let mut settings = vec![
         ("name", config.name.clone()),
         ("data_dir", config.data_dir.display().to_string()),
+        ("journal_dir", list(config.journal_dir.iter().map(|dir| dir.display()))),
         ("listen", list(config.clients.iter().map(|client| &client.listen))),
         ("advertise", list(config.clients.iter().map(|client| &client.advertise))),
         ("peer_listen", config.peer_listen.to_string()),

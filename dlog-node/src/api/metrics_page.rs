@@ -185,6 +185,9 @@ fn tier(samples: &mut Samples, context: &NodeContext) {
 }
 
 fn disks(samples: &mut Samples, context: &NodeContext) {
+    if let Some((free, _)) = process::disk(context.config.journal_dir.as_ref().unwrap_or(&context.config.data_dir)) {
+        samples.whole(families::JOURNAL_DISK_FREE, free);
+    }
     for (number, shard) in context.shards.iter().enumerate() {
         let (number, sizes) = (number.to_string(), shard.sync_times.sizes());
         samples.labelled(families::JOURNAL_BYTES, "shard", number.clone(), sizes.journal_bytes);

@@ -24,6 +24,8 @@ pub struct NodeConfig {
     pub name: String,
     /// The root of all files of this node.
     pub data_dir: PathBuf,
+    /// Where the journals are instead.
+    pub journal_dir: Option<PathBuf>,
     /// Clients' listeners, at least one.
     pub clients: Vec<ClientListener>,
     /// The listener for other nodes.

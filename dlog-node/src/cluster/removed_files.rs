@@ -2,9 +2,11 @@
 //! Other segments are reported as damage, so that they are fetched while other replicas have them.
 //! The state store is checked here too, since the scrub reads only segments.
 
+use crate::base::journal_dir::with_dirs;
 use crate::state::context::NodeContext;
 use dlog_core::{ShardId, text};
 use dlog_protocol::v1::NodeTrouble;
+use dlog_storage::journal_dir::Place;
 use dlog_storage::{OsDisk, StorageError, identity, rescue_shard};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -57,6 +59,12 @@ fn look_once(context: &NodeContext, disk: &OsDisk, look: usize) -> (Vec<String>,
     match identity::restore(disk, "", &context.identity) {
         Ok(restored) => saved.extend(restored.map(str::to_owned)),
         Err(error) => failure = failure.or(Some(error)),
+    }
+    if let Some(place) = disk.journal_dir().map(|dir| Place::Folder(dir.display().to_string())) {
+        match with_dirs(&context.config.data_dir, &context.identity, |dirs| dirs.restore(&place)) {
+            Ok(was_removed) => saved.extend(was_removed.then(|| "the stamp of its journal".to_owned())),
+            Err(error) => failure = failure.or(Some(error)),
+        }
     }
     match context.groups.states.database.rescue_log() {
         Ok(was_removed) => saved.extend(was_removed.then(|| "state/*.log".to_owned())),

@@ -136,6 +136,7 @@ pub fn start(
     let group_zero_inbox = inboxes[shard_of(group_zero, inboxes.len())].clone();
     let (machine, catalogue, applied) = CatalogueMachine::new(store, group_zero_inbox, disk_senders.clone())?;
     check_catalogue(config, &catalogue.borrow())?;
+    crate::base::journal_dir::settle(config, identity, disk, catalogue.borrow().level())?;
     let replicas =
         Arc::new(Replicas::new(Names::new(catalogue.clone()), Tier::start(config, identity.cluster, metrics)?));
     let (catalogue_sender, catalogue_queue) = mpsc::channel();
@@ -177,9 +178,7 @@ pub fn start(
         spawn_apply("dlog-apply", machine, catalogue_queue, disk_senders.clone())?,
         spawn_apply("dlog-apply-groups", states, coordinators_queue, disk_senders.clone())?,
     ];
-    let (scrubbed, metrics) = (Arc::clone(&replicas), Arc::clone(metrics));
-    let handles = shards.iter().map(|shard| shard.handle.clone()).collect();
-    let scrub = Background::spawn("dlog-scrub", move |stop| Scrub::new(scrubbed, metrics, handles, stop).run())?;
+    let scrub = spawn_scrub(&replicas, metrics, &shards)?;
     let mut local = LocalReplicas::new(identity.node, standing, tombstones);
     if local.get(group_zero).is_none() {
         local.add(start_group_zero(identity, group_zero, &inboxes)?);
@@ -210,6 +209,16 @@ fn check_catalogue(config: &NodeConfig, catalogue: &Catalogue) -> anyhow::Result
         .into());
     }
     Ok(())
+}
+
+fn spawn_scrub(
+    replicas: &Arc<Replicas>,
+    metrics: &Arc<Metrics>,
+    shards: &[ShardThreads],
+) -> std::io::Result<Background> {
+    let (replicas, metrics) = (Arc::clone(replicas), Arc::clone(metrics));
+    let shards = shards.iter().map(|shard| shard.handle.clone()).collect();
+    Background::spawn("dlog-scrub", move |stop| Scrub::new(replicas, metrics, shards, stop).run())
 }
 
 fn spawn_apply(

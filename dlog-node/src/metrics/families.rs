@@ -111,6 +111,7 @@ families! {
     JOURNAL_FILES = Gauge "dlog_journal_files", "Files of a shard's journal, spare ones included.";
     DATA_BYTES = Gauge "dlog_data_bytes", "Bytes of all segments of a shard.";
     DISK_FREE = Gauge "dlog_disk_free_bytes", "Bytes available to this node on the data directory's file system.";
+    JOURNAL_DISK_FREE = Gauge "dlog_journal_disk_free_bytes", "Bytes available to this node on the journal's file system.";
     DISK_SIZE = Gauge "dlog_disk_capacity_bytes", "Size of the data directory's file system.";
 
     FAULTS_FOUND = Counter "dlog_faults_found", "Ranges of damaged frames found on this node's disk.";
@@ -120,7 +121,7 @@ families! {
     COMPARED_RANGES = Counter "dlog_compared_ranges", "Ranges of logs led here that were compared with another replica.";
     DISK_FULL = Gauge "dlog_disk_full", "0: records are accepted; 1: the disk is full and producers are refused; 2: replication is refused too.";
     DISK_STUCK = Gauge "dlog_disk_stuck", "1 while the disk is unresponsive; the node then gives up its leaderships.";
-    DISK_SATURATION = Gauge "dlog_disk_saturation_ratio", "Share of the last second that a shard spent in syncs of 20 ms or more.";
+    DISK_SATURATION = Gauge "dlog_disk_saturation_ratio", "Share of the last second that a shard spent in slow syncs.";
     DISK_LIMITED = Gauge "dlog_disk_limited", "1 while the disk's throughput has limited a shard for about 10 s.";
     WRITTEN_ONCE = Gauge "dlog_disk_direct_partitions", "Replicas whose records skip the journal because the disk is saturated.";
     DISK_RESERVE = Gauge "dlog_disk_reserve_bytes", "Bytes of the disk that are kept free.";

@@ -80,12 +80,12 @@ impl CommitterPort for Port {
         match output {
             CommitterOutput::Begins(work) => {
                 channels.stalls.committer.set(Some(work), channels.clock.now());
-                channels.health.begin();
+                channels.health.committer.begin();
                 self.began = Instant::now();
             }
             CommitterOutput::Rests => {
                 channels.stalls.committer.set(None, channels.clock.now());
-                channels.health.rest();
+                channels.health.committer.rest();
             }
             CommitterOutput::Waits(work) => channels.stalls.committer.set(Some(work), channels.clock.now()),
             CommitterOutput::Committed(committed) => {

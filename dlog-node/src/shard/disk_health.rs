@@ -14,9 +14,9 @@ pub const ISSUE_CODES: [&str; 2] = ["disk_full", "disk_stuck"];
 /// The state of a shard's disk, shared between its writers and readers.
 #[derive(Debug, Default)]
 pub struct DiskHealth {
-    /// Odd while an operation is in flight, and then a number that identifies the operation. Even
-    /// while the committer waits for work.
-    operation: AtomicU64,
+    pub committer: Operation,
+    /// Used only if the journal has its own disk. Otherwise the committer meets every stall too.
+    pub flusher: Operation,
     seen: Mutex<Seen>,
     load: Mutex<DiskLoad>,
 }
@@ -28,26 +28,32 @@ struct Seen {
     stuck_for: Duration,
 }
 
-impl DiskHealth {
-    /// Notes that the committer begins an operation. Only the committer's thread may call this and
-    /// [`DiskHealth::rest`].
+/// One thread's work on a disk. Odd while an operation is in flight, and then a number that identifies
+/// the operation. Even while the thread waits for work.
+#[derive(Debug, Default)]
+pub struct Operation(AtomicU64);
+
+impl Operation {
+    /// Notes that the thread begins an operation. Only it may call this and [`Operation::rest`].
     pub fn begin(&self) {
-        let before = self.operation.load(Ordering::Relaxed);
-        self.operation.store((before | 1) + 2, Ordering::Relaxed);
+        let before = self.0.load(Ordering::Relaxed);
+        self.0.store((before | 1) + 2, Ordering::Relaxed);
     }
 
-    /// Notes that the committer waits for work.
+    /// Notes that the thread waits for work.
     pub fn rest(&self) {
-        let before = self.operation.load(Ordering::Relaxed);
-        self.operation.store((before | 1) + 1, Ordering::Relaxed);
+        let before = self.0.load(Ordering::Relaxed);
+        self.0.store((before | 1) + 1, Ordering::Relaxed);
     }
 
     /// The number of the operation in flight, if there is one.
     pub fn operation(&self) -> Option<u64> {
-        let operation = self.operation.load(Ordering::Relaxed);
+        let operation = self.0.load(Ordering::Relaxed);
         (operation % 2 == 1).then_some(operation)
     }
+}
 
+impl DiskHealth {
     pub fn load(&self) -> DiskLoad {
         *self.load.lock().expect("no holder panics")
     }
@@ -107,13 +113,13 @@ pub struct HealthIssue {
 /// Watches the disk from the replicator, whose ticks continue even if the disk doesn't answer.
 pub struct DiskWatch {
     health: std::sync::Arc<DiskHealth>,
-    stall: StallWatch,
+    stalls: [StallWatch; 2],
     told: DiskState,
 }
 
 impl DiskWatch {
     pub fn new(health: std::sync::Arc<DiskHealth>, bounds: StallBounds) -> DiskWatch {
-        DiskWatch { health, stall: StallWatch::new(bounds), told: DiskState::default() }
+        DiskWatch { health, stalls: [bounds; 2].map(StallWatch::new), told: DiskState::default() }
     }
 
     /// Takes the free space that the committer has measured. Returns the state for the replicas.
@@ -126,15 +132,18 @@ impl DiskWatch {
     /// Call it with every tick. Returns the state for the replicas, if it has changed. Ends the
     /// process if the disk hasn't answered for too long.
     pub fn check(&mut self, now: MonotonicTime) -> Option<DiskState> {
-        let busy = match self.stall.look(now, self.health.operation()) {
+        let watched =
+            self.stalls.iter_mut().zip([(&self.health.committer, "journal"), (&self.health.flusher, "segments")]);
+        let busy = watched.filter_map(|(stall, (thread, files))| match stall.look(now, thread.operation()) {
             Stall::Well => None,
             Stall::Stuck(busy) => Some(busy),
             Stall::Hopeless(busy) => crate::base::fatal::give_up(&format!(
-                "the disk of the data directory hasn't answered a write for {} s; check the kernel log and the \
+                "the disk of the {files} hasn't answered a write for {} s; check the kernel log and the \
                  disk's health",
                 busy.as_secs()
             )),
-        };
+        });
+        let busy = busy.max();
         let before = std::mem::replace(&mut self.told.stuck, busy.is_some());
         if busy.is_some() || before {
             self.health.set(self.told, busy.unwrap_or_default());
@@ -158,7 +167,7 @@ mod tests {
 
     #[test]
     fn an_operation_is_in_flight_until_the_next_or_the_rest() {
-        let health = DiskHealth::default();
+        let health = Operation::default();
         assert_eq!(health.operation(), None);
         health.begin();
         let first = health.operation().expect("in flight");
@@ -173,7 +182,7 @@ mod tests {
     fn a_stuck_disk_is_told_once_and_shown_until_it_answers() {
         let health = Arc::new(DiskHealth::default());
         let mut watch = DiskWatch::new(Arc::clone(&health), BOUNDS);
-        health.begin();
+        health.committer.begin();
         let looks = |watch: &mut DiskWatch, seconds: std::ops::Range<u64>| -> Vec<DiskState> {
             seconds.filter_map(|second| watch.check(MonotonicTime(second * 1_000_000_000))).collect()
         };
@@ -181,10 +190,12 @@ mod tests {
         assert_eq!(told.iter().map(|state| state.stuck).collect::<Vec<_>>(), [true]);
         let issue = health.issue().expect("a trouble");
         assert!(issue.code == "disk_stuck" && issue.detail.contains("9 s"), "{issue:?}");
-        health.rest();
+        health.committer.rest();
         let told = looks(&mut watch, 10..30);
         assert_eq!(told.iter().map(|state| state.stuck).collect::<Vec<_>>(), [false]);
         assert_eq!(health.issue(), None);
+        health.flusher.begin();
+        assert!(looks(&mut watch, 30..40)[0].stuck);
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! The thread of a shard's [`Flusher`]. It runs the flusher's turns, and carries out its outputs.
 
+use super::disk_health::DiskHealth;
 use super::inbox::{Inbox, ShardMessage};
 use super::queue::Queue;
 use super::repair::RepairMessage;
@@ -27,6 +28,8 @@ pub struct FlusherChannels {
     pub stats: Arc<SyncTimes>,
     /// The flusher's work, which may explain a stall.
     pub timeline: Timeline,
+    /// Present if the committer uses another disk.
+    pub health: Option<Arc<DiskHealth>>,
     /// The process's clock.
     pub clock: Clock,
 }
@@ -52,6 +55,7 @@ pub fn run(
     loop {
         let next = flusher.turn(port.channels.clock.now(), wall_clock(), &mut port)?;
         port.channels.timeline.set(None, port.channels.clock.now());
+        port.channels.health.iter().for_each(|health| health.flusher.rest());
         if !port.queue.wait(next) {
             return Ok(());
         }
@@ -69,7 +73,10 @@ impl FlusherPort<OsDisk> for Port {
 
     fn send(&mut self, output: FlusherOutput) {
         let message = match output {
-            FlusherOutput::Begins(work) => return self.channels.timeline.set(Some(work), self.channels.clock.now()),
+            FlusherOutput::Begins(work) => {
+                self.channels.health.iter().for_each(|health| health.flusher.begin());
+                return self.channels.timeline.set(Some(work), self.channels.clock.now());
+            }
             FlusherOutput::Written { as_of, written } => ShardMessage::Written { as_of, written },
             FlusherOutput::LocalStarts(starts) => ShardMessage::LocalStarts(starts),
             FlusherOutput::Repaired { replica, fault, result } => {

@@ -171,6 +171,7 @@ fn start_store(
     let flusher = Flusher::new(segments, Arc::clone(&backlog), now, wall_clock());
     let stalls = StallWatch::default();
     let channels = FlusherChannels {
+        health: plan.disk.journal_dir().map(|_| Arc::clone(&handle.disk_health)),
         timeline: stalls.flusher.clone(),
         inbox: handle.inbox.clone(),
         disk: handle.disk.clone(),
@@ -183,7 +184,7 @@ fn start_store(
             crate::base::fatal::fatal(&format!("shard {}'s segments: {error}", shard.0));
         }
     })?;
-    let budget = BudgetOptions::new(plan.identity.shards, false);
+    let budget = BudgetOptions::new(plan.identity.shards, plan.disk.journal_dir().is_some());
     let committer = Committer::new((journal, keeper), backlog, CommitterOptions { budget, ..Default::default() }, now);
     let channels = CommitterChannels {
         stalls,

@@ -80,6 +80,7 @@ impl DevArgs {
             insecure: false,
             single: true,
             disk_reserve: None,
+            journal_dir: None,
             disk_stall: dlog_node::base::config::DISK_STALL,
             transaction_timeout_max: dlog_node::base::config::TRANSACTION_TIMEOUT_MAX,
             kafka_members: dlog_node::base::config::KAFKA_MEMBERS,

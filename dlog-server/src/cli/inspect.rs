@@ -8,8 +8,8 @@ use dlog_core::Offset;
 use dlog_core::frame::FrameHeader;
 use dlog_core::write::{ReplicaWrite, WriteOp};
 use dlog_node::api::ids::{CEILING_FILE, ceiling_time};
+use dlog_storage::identity;
 use dlog_storage::inspect::{self, Damage, FrameAt, LogPlace, LogReport};
-use dlog_storage::{OsDisk, identity};
 use dlog_tools::cli::consume::sink::Sink;
 use dlog_tools::cli::{Output, runtime};
 use dlog_tools::format::exit::Exit;
@@ -26,7 +26,13 @@ pub enum InspectCommand {
     /// Print and check a journal file
     Journal(InspectArgs),
     /// Print and check the log of one replica, with a digest for comparing it to other replicas
-    Log(InspectArgs),
+    Log {
+        #[command(flatten)]
+        args: InspectArgs,
+        /// Directory of the node's journals, if that is no longer where the node had it
+        #[arg(long, value_name = "DIR")]
+        journal_dir: Option<PathBuf>,
+    },
     /// Print the time that all unique ids of a node are below
     Ids {
         /// Path of the file (DATA/id-ceiling)
@@ -57,7 +63,7 @@ fn print_and_check(command: &InspectCommand) -> anyhow::Result<Exit> {
     let (result, path) = match command {
         InspectCommand::Segment(args) => (segment(args), &args.path),
         InspectCommand::Journal(args) => (journal(args), &args.path),
-        InspectCommand::Log(args) => (log(args), &args.path),
+        InspectCommand::Log { args, journal_dir } => (log(args, journal_dir.as_slice()), &args.path),
         InspectCommand::Ids { path, output } => (ids(path, *output), path),
     };
     result.with_context(|| format!("can't inspect {}", path.display()))
@@ -241,9 +247,13 @@ fn print_write(printer: &mut Printer, write: &ReplicaWrite) {
     }
 }
 
-fn log(args: &InspectArgs) -> anyhow::Result<Exit> {
+fn log(args: &InspectArgs, journal_dirs: &[PathBuf]) -> anyhow::Result<Exit> {
     let (root, log_place) = place::replica(&args.path)?;
-    let disk = OsDisk::new(&root).context("can't open the data directory")?;
+    let (disk, wrong_journal) =
+        super::stopped_node::open_disk(&root, journal_dirs).context("can't open the data directory")?;
+    if let Some(error) = wrong_journal {
+        out::note(format!("warning: {error}"));
+    }
     let Some(identity) = identity::load(&disk, "").map_err(place::plain)? else {
         bail!("{} is not a data directory: it has no `identity` file", root.display());
     };

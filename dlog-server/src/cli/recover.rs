@@ -23,6 +23,9 @@ pub struct RecoverArgs {
     /// Data directory of a stopped survivor
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
+    /// Directory of its journals, if that is no longer where the node had it
+    #[arg(long, value_name = "DIR")]
+    journal_dir: Option<PathBuf>,
     /// Accept that all other nodes are gone for good, with whatever only they had
     #[arg(long, required_unless_present_any = ["dry_run", "cancel"])]
     accept_loss: bool,
@@ -61,8 +64,8 @@ pub fn run(args: RecoverArgs) -> anyhow::Result<Exit> {
         confirm::check_terminal("recover", "dlog recover --data-dir DIR --accept-loss --yes")?;
     }
     runtime::run(async {
-        let directory =
-            Directory::open(&args.data_dir).with_context(|| format!("can't recover {}", args.data_dir.display()))?;
+        let directory = Directory::open(&args.data_dir, args.journal_dir.as_slice())
+            .with_context(|| format!("can't recover {}", args.data_dir.display()))?;
         let outcome = if args.cancel { cancel(&args, &directory)? } else { recover(&args, &directory).await? };
         show::outcome(&args, &directory.identity.name, &outcome).map(|()| Exit::Done)
     })

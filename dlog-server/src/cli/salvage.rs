@@ -20,7 +20,7 @@ pub fn run(args: BackupArgs) -> anyhow::Result<Exit> {
 }
 
 fn salvage(args: &BackupArgs) -> anyhow::Result<Exit> {
-    let remains = Remains::open(&args.data_dir)?;
+    let remains = Remains::open(&args.data_dir, &args.journal_dir)?;
     let topics = remains.topics()?;
     let names = topics.iter().map(|(topic, _)| topic.name.clone()).collect();
     let (chosen, left_out) = selection::choose(names, &args.topic, "the data directory")?;

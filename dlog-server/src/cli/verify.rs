@@ -22,6 +22,9 @@ pub struct VerifyArgs {
     /// Data directory of a stopped node
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
+    /// Directory of its journals, if that is no longer where the node had it
+    #[arg(long, value_name = "DIR")]
+    journal_dir: Option<PathBuf>,
     #[command(flatten)]
     output: Output,
 }
@@ -37,7 +40,7 @@ pub fn run(args: VerifyArgs) -> anyhow::Result<Exit> {
 fn verify(args: &VerifyArgs) -> anyhow::Result<Exit> {
     let shown = args.data_dir.display();
     let cannot = || format!("can't verify {shown}");
-    let node = StoppedNode::lock(&args.data_dir).with_context(cannot)?;
+    let node = StoppedNode::lock(&args.data_dir, args.journal_dir.as_slice()).with_context(cannot)?;
     let mut progress = Progress::new(segment_bytes(&args.data_dir));
     let mut done = 0;
     let report = data_directory(&node.disk, "", &mut |bytes| {
@@ -92,9 +95,10 @@ fn check_state(node: &StoppedNode, identity: &Identity, report: &VerifyReport) -
         ));
     }
     errors.extend(check_shards(&node.disk, identity, applied(group_zero_replica(identity.node))).err());
+    errors.extend(node.wrong_journal.clone());
     let damage = |error| {
         let (path, detail) = match error {
-            StorageError::Corrupt { path, detail, .. } => (path, detail),
+            StorageError::Corrupt { path, detail, .. } | StorageError::NeedsOperator { path, detail } => (path, detail),
             error => ("state".to_owned(), error.to_string()),
         };
         Damage { path, position: 0, bytes: 0, index: None, offset: None, detail }
@@ -156,7 +160,7 @@ mod tests {
     #[test]
     fn nothing_is_made_where_nothing_is() {
         let missing = std::env::temp_dir().join(format!("dlog-verify-missing-{}", std::process::id()));
-        let args = VerifyArgs { data_dir: missing.clone(), output: Output::default() };
+        let args = VerifyArgs { data_dir: missing.clone(), journal_dir: None, output: Output::default() };
         assert_eq!(Exit::of_error(&verify(&args).expect_err("not a directory")), Exit::Failed);
         assert!(!missing.exists());
     }

@@ -44,6 +44,10 @@ pub struct ServeArgs {
     /// Data directory; created if it doesn't exist
     #[arg(long, env = "DLOG_DATA_DIR", value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
+    /// Directory for the journals, on a disk of its own with 1 GiB for each shard. A start moves them
+    /// there, or back without this setting [default: the data directory]
+    #[arg(long, env = "DLOG_JOURNAL_DIR", value_name = "DIR")]
+    pub journal_dir: Option<PathBuf>,
     /// Address to listen on for clients; can be repeated for several networks [default:
     /// 127.0.0.1:7411]
     #[arg(long, env = "DLOG_LISTEN", value_name = "HOST:PORT")]
@@ -177,6 +181,7 @@ impl ServeArgs {
             certificates,
             name,
             data_dir,
+            journal_dir: self.journal_dir,
             clients,
             peer_listen,
             peer_advertise,

@@ -16,7 +16,7 @@ const HEADER_BYTES: usize = 48;
 const GENERATION_MAX: u64 = i64::MAX as u64;
 /// Bytes of zeros in one write while a file is prepared. A journal group may have to wait for it,
 /// so it is short.
-pub(super) const FILL_BYTES: usize = 256 << 10;
+pub(crate) const FILL_BYTES: usize = 256 << 10;
 /// The most bytes per sync while a file is prepared. Every ack on that disk waits for such a sync,
 /// about 3 ms. Under a light load, each slice is synced by itself.
 const FILL_SYNC_BYTES: u64 = 1 << 20;

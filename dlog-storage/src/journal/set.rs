@@ -320,7 +320,11 @@ impl<D: Disk> Journal<D> {
         if bytes + reserve <= self.room_in_current() {
             return Ok(());
         }
-        self.prepare_at_once()?;
+        match self.prepare_at_once() {
+            // Checkpoints will free such a file, so a small journal disk only slows the writes down.
+            Err(StorageError::Full { .. }) if self.old.iter().any(|file| file.bytes == self.options.file_bytes) => {}
+            prepared => prepared?,
+        }
         if !matches!(self.next, Next::Ready(_)) {
             return Err(StorageError::JournalFull { needed: bytes });
         }

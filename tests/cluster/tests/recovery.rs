@@ -2,10 +2,12 @@
 
 mod damage_table;
 mod file_kinds;
+mod journal_dir;
 mod lost_nodes;
 mod power_cuts;
 mod rescue;
 mod rollbacks;
+mod saturated;
 
 use dlog_cluster_tests::cluster::entries;
 use dlog_cluster_tests::{Cluster, Node, NodeOptions, Ran, Verb, wait};

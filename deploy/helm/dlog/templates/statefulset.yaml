@@ -80,6 +80,9 @@ spec:
             - --config=/etc/dlog/config/$(POD_NAME).toml
             # A directory of its own, since the root of a volume belongs to root.
             - --data-dir=/var/lib/dlog/data
+            {{- if .Values.persistence.journalSize }}
+            - --journal-dir=/var/lib/dlog-journal/journals
+            {{- end }}
             - --listen={{ .Values.listenAddress }}:7411
             - --advertise=$(POD_NAME).{{ $domain }}:7411
             - --peer-listen={{ .Values.listenAddress }}:7412
@@ -133,6 +136,9 @@ spec:
             {{- include "dlog.containerSecurity" . | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/dlog}
+            {{- if .Values.persistence.journalSize }}
+            - {name: journal, mountPath: /var/lib/dlog-journal}
+            {{- end }}
             - {name: config, mountPath: /etc/dlog/config, readOnly: true}
             {{- if not .Values.insecure }}
             # Not with subPath: Kubernetes wouldn't update renewed certificates.
@@ -176,3 +182,15 @@ spec:
         resources:
           requests:
             storage: {{ .Values.persistence.size }}
+    {{- if .Values.persistence.journalSize }}
+    - metadata:
+        name: journal
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.persistence.journalStorageClass | default .Values.persistence.storageClass }}
+        storageClassName: {{ . | quote }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ .Values.persistence.journalSize }}
+    {{- end }}

@@ -2,6 +2,7 @@
 
 use crate::metrics::process;
 use crate::state::context::NodeContext;
+use dlog_core::limits::{JOURNAL_FILE_BYTES, JOURNAL_FILES_MAX};
 use dlog_core::{Inodes, Space};
 use dlog_protocol::v1::NodeTrouble;
 use std::time::Duration;
@@ -14,7 +15,9 @@ const RESERVES_NEARLY_FULL: u64 = 3;
 const SLOW_SYNC: Duration = Duration::from_millis(200);
 
 pub(super) fn issues(context: &NodeContext) -> impl Iterator<Item = NodeTrouble> {
-    [disk(context).or_else(|| nearly_full(context)), slow_disk(context), saturated(context)].into_iter().flatten()
+    [disk(context).or_else(|| nearly_full(context)), journal_disk(context), slow_disk(context), saturated(context)]
+        .into_iter()
+        .flatten()
 }
 
 /// The worst disk problem of all shards, which use the same disk.
@@ -55,6 +58,29 @@ fn is_nearly_full(space: Space) -> bool {
     space.free_bytes < space.reserve_bytes.saturating_mul(RESERVES_NEARLY_FULL) || space.inodes.is_some()
 }
 
+/// The warning for a journal disk on which the journals can't grow to their bound.
+fn journal_disk(context: &NodeContext) -> Option<NodeTrouble> {
+    let dir = context.config.journal_dir.as_ref()?;
+    let (free, _) = process::disk(dir)?;
+    let files = context.shards.iter().map(|shard| shard.sync_times.sizes().journal_files);
+    // A start needs one more.
+    let wanted =
+        files.map(|files| (JOURNAL_FILES_MAX + 1).saturating_sub(files) as u64 * JOURNAL_FILE_BYTES).sum::<u64>();
+    (free < wanted).then(|| NodeTrouble {
+        code: "journal_disk_full".into(),
+        subject: context.config.name.clone(),
+        detail: format!(
+            "{} has {} MiB free, and the journal may need {} MiB more; without them, writes wait and a start may fail",
+            dir.display(),
+            free >> 20,
+            wanted >> 20
+        ),
+        next: "enlarge that volume to 1 GiB for each shard, or remove what else is on it; never remove journal files"
+            .into(),
+        warning: free >= JOURNAL_FILE_BYTES,
+    })
+}
+
 fn slow_disk(context: &NodeContext) -> Option<NodeTrouble> {
     let usual = context.shards.iter().filter_map(|shard| shard.sync_times.recent_median()).max()?;
     (usual >= SLOW_SYNC).then(|| NodeTrouble {
@@ -69,15 +95,17 @@ fn slow_disk(context: &NodeContext) -> Option<NodeTrouble> {
 fn saturated(context: &NodeContext) -> Option<NodeTrouble> {
     let mut loads = context.shards.iter().map(|shard| shard.disk_health.load());
     let mb_per_second = loads.clone().map(|load| load.bytes_per_second).sum::<f64>() / 1e6;
+    let journal =
+        if context.config.journal_dir.is_none() { ", give the journal its own disk (--journal-dir)" } else { "" };
     loads.any(|load| load.is_the_limit()).then(|| NodeTrouble {
         code: "disk_saturated".into(),
         subject: context.config.name.clone(),
         detail: format!(
             "its disk's throughput is the limit at {mb_per_second:.1} MB/s of records, so acks are delayed"
         ),
-        next: "turn on compression in the producers, give the journal its own disk (--journal-dir), or use a larger \
-               volume with more throughput and IOPS"
-            .into(),
+        next: format!(
+            "turn on compression in the producers{journal}, or use a larger volume with more throughput and IOPS"
+        ),
         warning: true,
     })
 }

@@ -20,7 +20,7 @@ use dlog_storage::state_store::rocks::StateDatabase;
 use dlog_storage::{Disk, Identity, StateStore, StorageError, StoreOptions};
 use dlog_tools::format::out;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 const FOLDER: &str = "recovery";
 const PLAN: &str = "recovery/plan";
@@ -31,8 +31,11 @@ pub struct Directory {
 }
 
 impl Directory {
-    pub fn open(path: &Path) -> anyhow::Result<Directory> {
-        let node = StoppedNode::lock(path)?;
+    pub fn open(path: &Path, journal_dirs: &[PathBuf]) -> anyhow::Result<Directory> {
+        let node = StoppedNode::lock(path, journal_dirs)?;
+        if let Some(error) = &node.wrong_journal {
+            bail!("{error}. If it is lost, save the records with `dlog cluster backup DIR --data-dir DATA`");
+        }
         if let [Ok(owner @ 1..), Ok(0)] =
             [path.join("lock"), "/proc/self".into()].map(|it| it.metadata().map(|it| it.uid()))
         {

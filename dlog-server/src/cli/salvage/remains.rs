@@ -35,10 +35,14 @@ pub struct Replica<'a> {
 }
 
 impl Remains {
-    pub fn open(paths: &[PathBuf]) -> anyhow::Result<Remains> {
+    pub fn open(paths: &[PathBuf], journal_dirs: &[PathBuf]) -> anyhow::Result<Remains> {
         let mut directories = Vec::new();
         for path in paths {
-            let node = StoppedNode::lock(path).with_context(|| format!("can't read {}", path.display()))?;
+            let node =
+                StoppedNode::lock(path, journal_dirs).with_context(|| format!("can't read {}", path.display()))?;
+            if let Some(error) = &node.wrong_journal {
+                out::note(format!("warning: {error}"));
+            }
             let (identity, mut shards) = (identity::load(&node.disk, "").ok().flatten(), Vec::new());
             for shard in (0..SHARDS_MAX).filter(|shard| path.join(format!("shard-{shard}")).is_dir()) {
                 shards.extend(ShardRemains::open(&node.disk, ShardId(shard), identity.as_ref().map(|it| it.cluster))?);

@@ -62,6 +62,7 @@ impl ServeArgs {
             topic_defaults: self.topic_defaults.or(file.topic_defaults),
             name: self.name.or(file.name),
             data_dir: self.data_dir.or(file.data_dir),
+            journal_dir: self.journal_dir.or(file.journal_dir),
             listen: self.listen.or(file.listen),
             advertise: self.advertise.or(file.advertise),
             peer_listen: self.peer_listen.or(file.peer_listen),

@@ -51,6 +51,9 @@ pub struct BackupArgs {
     /// Can be repeated, so that directories fill each other's gaps
     #[arg(long, value_name = "DIR", conflicts_with = "node")]
     pub data_dir: Vec<PathBuf>,
+    /// Directory of such a node's journals, if that is no longer where the node had it. Can be repeated
+    #[arg(long, value_name = "DIR", requires = "data_dir")]
+    pub journal_dir: Vec<PathBuf>,
     #[command(flatten)]
     client: ClientArgs,
     #[command(flatten)]

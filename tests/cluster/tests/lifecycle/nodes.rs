@@ -69,7 +69,17 @@ pub fn restart(life: &mut Life) {
         life.note("after its open segments were removed");
         remove_open_segments(&mut life.nodes()[node]);
     }
+    let address = life.nodes()[node].options().client_address();
+    let level = life.admin(&format!("cluster status -o json --server {address}")).ok().json()["level"].as_u64();
     assert_eq!(life.nodes()[node].terminate(), 0);
+    if level >= Some(7) {
+        life.note("its journal moves to another folder, or back");
+        let options = life.nodes()[node].options_mut();
+        let setting = ("DLOG_JOURNAL_DIR".to_owned(), format!("{}-journals", options.data_dir.display()));
+        if options.env.extract_if(.., |known| *known == setting).count() == 0 {
+            options.env.push(setting);
+        }
+    }
     life.start_all();
 }
 

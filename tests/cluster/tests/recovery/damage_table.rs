@@ -109,7 +109,14 @@ fn run_cell(original: &Cluster, dir: &Path, damaged: usize, kind: usize, how: Ho
         copy_folder(&node.options().data_dir, &dir.join(node.name()));
         Node::new(NodeOptions { data_dir: dir.join(node.name()), ..node.options().clone() })
     };
-    let cluster = Cluster { nodes: original.nodes.iter().map(copy).collect(), login: None };
+    let mut cluster = Cluster { nodes: original.nodes.iter().map(copy).collect(), login: None };
+    if (kind..kind + damaged).any(file_kinds::needs_journal_dir) {
+        for options in cluster.nodes.iter_mut().map(Node::options_mut) {
+            options.flags.push(format!("--journal-dir={}-journals", options.data_dir.display()));
+        }
+        start(&mut cluster, &Vec::from_iter(0..original.nodes.len()));
+        kill_all(&mut cluster);
+    }
     let mut intact = Vec::from_iter(0..RECORDS);
     for node in 0..damaged {
         let own_kind = if kind == 0 { 0 } else { (kind + node) % KINDS.len() };

@@ -12,7 +12,7 @@ pub enum How {
 }
 
 /// Their names, and patterns of their paths. Three neighbours are also damaged together.
-pub const KINDS: [(&str, &[&str]); 19] = [
+pub const KINDS: [(&str, &[&str]); 21] = [
     ("records", &["shard-0/logs/1/*.segment"]),
     ("metadata", &["shard-0/logs/0/*.segment"]),
     ("coordinators", &["shard-0/logs/COORDINATOR/*.segment"]),
@@ -32,7 +32,14 @@ pub const KINDS: [(&str, &[&str]); 19] = [
     ("ids", &["id-ceiling"]),
     ("table-index", &["kv/*"]),
     ("without-data", &["lock", "shard-0/ballast", "shard-0/spares/*", "shard-0/clean-stop", "*.tmp", "trash/*"]),
+    ("stamp", &["journal-dir"]),
+    ("stamps", &["journal-dir*"]),
 ];
+
+/// Whether only a node with `--journal-dir` has this kind.
+pub fn needs_journal_dir(kind: usize) -> bool {
+    KINDS[kind % KINDS.len()].0.starts_with("stamp")
+}
 
 fn matches(dir: &Path, file: &Path, pattern: &str) -> bool {
     let mut parts =
@@ -56,7 +63,7 @@ pub fn assert_complete(dir: &Path, has_peers: bool) {
     for file in files(dir).into_iter().filter(|file| !matches(dir, file, "*.segment")) {
         assert!(known.concat().contains(&file), "{} is a new kind of file; add it to KINDS", file.display());
     }
-    for ((name, _), found) in KINDS.iter().zip(known) {
+    for (_, ((name, _), found)) in KINDS.iter().zip(known).enumerate().filter(|(kind, _)| !needs_journal_dir(*kind)) {
         assert!(!found.is_empty() || (*name == "boots" && !has_peers), "the test makes no file of the kind {name}");
     }
 }

@@ -1,7 +1,7 @@
 //! Nodes on real file systems that are shut down without a flush. That loses the page cache and the file
 //! system's own unwritten journal. It tears no sector, which the simulator does.
 
-use super::{kill_all, start};
+use super::{kill_all, saturated, start};
 use dlog_cluster_tests::{Cluster, NodeOptions, Random, Turn, Verb, full, hosts, skip, wait};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -71,17 +71,33 @@ fn lose_nothing_that_was_acknowledged() {
     }
     system("ip link set lo up", &[]);
     let mut random = Random::new(TEST);
-    for (kind, nodes) in [("ext4", 3), ("xfs", 3), ("ext4", 1), ("xfs", 1)] {
+    for (kind, nodes, disks) in [("ext4", 3, 1), ("xfs", 3, 2), ("ext4", 1, 2), ("xfs", 1, 1)] {
         let turn = Turn::take("power-cuts");
         let volumes =
-            Vec::from_iter((0..nodes).map(|node| Volume::new(turn.dir().join(format!("volume-{node}")), kind)));
-        let options = (1..).zip(&volumes).map(|(number, volume)| NodeOptions {
-            data_dir: volume.mount.clone(),
-            ..NodeOptions::new(turn.dir(), &format!("n{number}"))
-        });
-        let count = cut_under_load(Cluster::form(options.collect()), &volumes, &mut random);
-        eprintln!("{kind}, {nodes} nodes: {CUTS} power cuts, none lost of {count} acknowledged writes");
+            Vec::from_iter((0..nodes * disks).map(|it| Volume::new(turn.dir().join(format!("volume-{it}")), kind)));
+        let count = cut_under_load(form(&turn, &volumes, nodes), &volumes, &mut random);
+        eprintln!(
+            "{kind}, {nodes} nodes, {disks} disks each: {CUTS} power cuts, none lost of {count} acknowledged writes"
+        );
     }
+    for kind in ["ext4", "xfs"] {
+        let turn = Turn::take("power-cuts");
+        let volumes = [Volume::new(turn.dir().join("volume"), kind)];
+        saturated::crash(&mut form(&turn, &volumes, 1), |_| true, |_| volumes[0].cut_power());
+    }
+}
+
+/// The volumes after the nodes' first ones get the journals.
+fn form(turn: &Turn, volumes: &[Volume], nodes: usize) -> Cluster {
+    let options = (0..nodes).map(|node| {
+        let journal = volumes.get(nodes + node).map(|it| format!("--journal-dir={}", it.mount.display()));
+        NodeOptions {
+            data_dir: volumes[node].mount.clone(),
+            flags: journal.into_iter().chain(["--shards=1".to_owned()]).collect(),
+            ..NodeOptions::new(turn.dir(), &format!("n{}", node + 1))
+        }
+    });
+    Cluster::form(options.collect())
 }
 
 fn cut_under_load(mut cluster: Cluster, volumes: &[Volume], random: &mut Random) -> usize {
@@ -89,6 +105,9 @@ fn cut_under_load(mut cluster: Cluster, volumes: &[Volume], random: &mut Random)
     acked.iter().for_each(|(kind, _)| cluster.create_topic(kind, 3, &[]));
     cluster.dlog(["topic", "alter", "compacted", "--config", "cleanup.policy=compact"]).ok();
     let (servers, counts) = (&cluster.servers(), || acked.iter().map(|(_, it)| it.lock().expect("no panic").len()));
+    let nodes = cluster.nodes.len();
+    // All disks fail, or only those of the data, or only those of the journals.
+    let failing = [volumes, &volumes[..nodes], &volumes[volumes.len() - nodes..]];
     for cut in 0..CUTS {
         let (stop, enough) = (&AtomicBool::new(false), counts().min().unwrap_or(0) + 10 + random.below(20));
         std::thread::scope(|scope| {
@@ -106,9 +125,9 @@ fn cut_under_load(mut cluster: Cluster, volumes: &[Volume], random: &mut Random)
             });
             kill_all(&mut cluster);
             stop.store(true, Ordering::Relaxed);
-            volumes.iter().for_each(Volume::cut_power);
+            failing[cut as usize % 3].iter().for_each(Volume::cut_power);
         });
-        start(&mut cluster, &Vec::from_iter(0..volumes.len()));
+        start(&mut cluster, &Vec::from_iter(0..nodes));
     }
     cluster.wait_healthy();
     wait::until("the last transaction ends", wait::LONG, || write(servers, "atomic", u64::MAX).then_some(()));
