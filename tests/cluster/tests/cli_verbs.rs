@@ -490,6 +490,7 @@ fn ctrl_c_tidies_up_after_bench_disk() {
     assert_eq!(bench.wait("dlog bench disk", wait::LONG).code(), Some(130));
     assert_eq!(entries(), 0, "its files are removed");
     let figures = Verb::new("", ["bench", "disk", "--dir", &shown, "--duration", "50ms", "-o", "json"]).ok().json();
+    assert_keys(&figures["carries"], &["bytes_per_s", "bytes_per_s_max"]);
     for kind in ["growing", "allocated", "overwritten"] {
         assert_keys(&figures[kind], &["fdatasync_p50_ms", "fdatasync_p99_ms", "bytes_per_s"]);
     }

@@ -67,8 +67,9 @@ fn measure_all(args: &DiskArgs, stop: &AtomicBool) -> anyhow::Result<Exit> {
         return Ok(Exit::Interrupted);
     }
     let result = result?;
+    let [calm, most] = carried(&result);
     if args.output.is_json() {
-        let files: serde_json::Map<String, serde_json::Value> = result
+        let mut files: serde_json::Map<String, serde_json::Value> = result
             .iter()
             .map(|m| {
                 let figures = json!({
@@ -79,6 +80,10 @@ fn measure_all(args: &DiskArgs, stop: &AtomicBool) -> anyhow::Result<Exit> {
                 (format!("{:?}", m.kind).to_lowercase(), figures)
             })
             .collect();
+        files.insert(
+            "carries".to_owned(),
+            json!({ "bytes_per_s": (calm * 1e6).round(), "bytes_per_s_max": (most * 1e6).round() }),
+        );
         out::json(&files)?;
     } else {
         let rows: Vec<Vec<String>> = result
@@ -89,8 +94,20 @@ fn measure_all(args: &DiskArgs, stop: &AtomicBool) -> anyhow::Result<Exit> {
             })
             .collect();
         table::print(&["FILE", "4KIB+FDATASYNC_P50_MS", "P99_MS", "1MIB_MB_PER_S"], &rows)?;
+        out::note(format!(
+            "A node on this disk carries about {calm:.0} MB/s of records with short delays, twice that with a second \
+             such disk for --journal-dir, and {most:.0} MB/s at most.\nThat counts all its replicas, after compression. \
+             A volume with burst credits sustains less; measure it with a longer --duration."
+        ));
     }
     Ok(Exit::Done)
+}
+
+/// The MB/s of records that a node takes with short delays, and at most. The factors are those that
+/// docs/operating/sizing.md explains.
+fn carried(all: &[Measured]) -> [f64; 2] {
+    let slowest = all.iter().map(|measured| measured.mb_per_s).fold(f64::MAX, f64::min);
+    [slowest / 3.0, slowest * 0.8]
 }
 
 fn measure(dir: &Path, kind: Kind, duration: Duration, stop: &AtomicBool) -> anyhow::Result<Measured> {
