@@ -10,6 +10,7 @@ mod pipeline;
 mod programs;
 mod rows;
 mod versus;
+mod volumes;
 
 pub use rows::{chart, published, tables};
 
@@ -39,8 +40,20 @@ pub const PARTS: &[Part] = &[
         run: pipeline::kafka,
     },
     Part {
+        name: "volumes",
+        about: "the same on disks of 30 MB/s, also with --journal-dir; needs root and 20 GB of memory too",
+        rounds: 1,
+        run: volumes::kafka,
+    },
+    Part {
+        name: "strain",
+        about: "catching up and overload on such disks",
+        rounds: 1,
+        run: |bench, samples| (0..bench.rounds).try_for_each(|_| volumes::strain(bench, samples)),
+    },
+    Part {
         name: "variants",
-        about: "the same when syncs take 2 ms longer, and with Kafka's Java tools",
+        about: "against Kafka when syncs take 2 ms longer, and with Kafka's Java tools",
         rounds: 3,
         run: versus::variants,
     },
@@ -91,6 +104,12 @@ pub const AGAINST: &[Part] = &[
         about: "the same with franz-go, consumers and busy neighbours",
         rounds: 2,
         run: |bench, samples| pipeline::versions(bench, other_binary(bench)?, samples),
+    },
+    Part {
+        name: "volumes",
+        about: "the same on disks with a budget, with slow syncs, and on 1,000 partitions; needs root",
+        rounds: 1,
+        run: |bench, samples| volumes::versions(bench, other_binary(bench)?, samples),
     },
     Part {
         name: "against",

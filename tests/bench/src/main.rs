@@ -182,7 +182,7 @@ mod tests {
     fn options_select_parts() {
         assert_eq!(parts("cluster").expect("valid").len(), cluster::PARTS.len());
         assert_eq!(parts("cluster --only tls,events").expect("valid"), ["events", "tls"]);
-        assert_eq!(parts("cluster --against old").expect("valid"), ["versus", "pipeline", "against"]);
+        assert_eq!(parts("cluster --against old").expect("valid"), ["versus", "pipeline", "volumes", "against"]);
         assert_eq!(parts("storage --long --only recovery").expect("valid"), ["recovery"]);
     }
 

@@ -34,11 +34,17 @@ pub struct Brokers {
 
 impl Brokers {
     pub fn dlog(binary: &Path, folder: &Path, env: &[(String, String)]) -> Brokers {
+        Brokers::dlog_with(binary, folder, None, env)
+    }
+
+    /// Each node has a folder of its name in `folder`, and in `journals`.
+    pub fn dlog_with(binary: &Path, folder: &Path, journals: Option<&Path>, env: &[(String, String)]) -> Brokers {
         let nodes = NODES.map(|name| NodeOptions::new(folder, name));
         let members = nodes.each_ref().map(|node| format!("{}={}", node.name, node.peer_address())).join(",");
         let start = |node: NodeOptions| {
             let mut command = tied_command(binary);
             command.args(node.args()).args(["--initial-cluster", &members]);
+            command.envs(journals.map(|journals| ("DLOG_JOURNAL_DIR", journals.join(&node.name))));
             Broker::start(command, env, node.client, node.data_dir)
         };
         Brokers::when_ready(nodes.map(start).into(), "ready")
@@ -51,7 +57,7 @@ impl Brokers {
         let voters = nodes.map(|(id, _, controller)| format!("{id}@127.0.0.1:{controller}")).join(",");
         let (java, mut brokers) = (programs::java_arguments()?, Vec::new());
         for (id, port, controller) in nodes {
-            let (data, file) = (folder.join(id.to_string()), folder.join(format!("{id}.properties")));
+            let (data, file) = (folder.join(format!("n{id}")), folder.join(format!("{id}.properties")));
             let settings = format!(
                 "process.roles=broker,controller\nnode.id={id}\nlog.dirs={}\n\
                  listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}\n\
@@ -80,7 +86,7 @@ impl Brokers {
     }
 
     /// Waits until every broker runs and knows `topic`, and all replicas are in sync.
-    fn wait_in_sync(&self, topic: Option<&str>) {
+    pub fn wait_in_sync(&self, topic: Option<&str>) {
         for broker in &self.brokers {
             wait::until_ok("a broker is ready", TIMEOUT, || {
                 let log = broker.process.stderr();
@@ -148,13 +154,27 @@ impl Brokers {
             });
             load()
         });
+        self.restart();
+        self.wait_in_sync(Some(topic));
+        output
+    }
+
+    pub fn kill(&mut self, broker: usize) {
+        self.brokers[broker].process.kill();
+    }
+
+    /// Starts the brokers that have ended.
+    pub fn restart(&mut self) {
         for Broker { command, process, data, .. } in &mut self.brokers {
             if process.ended().is_some() {
                 *process = Process::start(command, &data.with_extension("log"));
             }
         }
-        self.wait_in_sync(Some(topic));
-        output
+    }
+
+    /// The sum of all partitions' leader epochs, which each election raises.
+    pub fn leader_epochs(&self) -> i32 {
+        self.brokers[0].metadata().topics.iter().flat_map(|topic| &topic.partitions).map(|it| it.leader_epoch).sum()
     }
 
     /// The CPU time that all brokers have used so far.

@@ -145,10 +145,10 @@ pub fn versions(bench: &Bench, other: &Path, samples: &mut Samples) -> Result<()
     pipeline.compare(("other", other), samples)
 }
 
-struct Pipeline<'a> {
-    program: PathBuf,
-    bench: &'a Bench<'a>,
-    scratch: &'a Scratch,
+pub struct Pipeline<'a> {
+    pub program: PathBuf,
+    pub bench: &'a Bench<'a>,
+    pub scratch: &'a Scratch,
 }
 
 impl Pipeline<'_> {
@@ -175,11 +175,11 @@ impl Pipeline<'_> {
         Ok(())
     }
 
-    fn run(&self, brokers: &Brokers, topic: &str, flags: &str) -> Value {
+    pub fn run(&self, brokers: &Brokers, topic: &str, flags: &str) -> Value {
         let (servers, scale) = (brokers.servers(), self.bench.scale);
         let (warm_up, round) = (scale.flag(WARM_UP_MS), scale.flag(ROUND_MS));
         let line = format!("-servers {servers} -topic {topic} -warm-up {warm_up} -for {round} {flags}");
-        Verb::of(&self.program, "", line.split(' ')).bound(Duration::from_secs(120)).ok().json()
+        Verb::of(&self.program, "", line.split(' ')).bound(Duration::from_secs(240)).ok().json()
     }
 
     /// Runs one round of a load on new topics, and deletes them.

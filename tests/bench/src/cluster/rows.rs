@@ -1,8 +1,8 @@
 //! The rows of the cluster's page: which samples are compared, and their targets.
 
 use super::events::EVENTS;
-use super::pipeline;
 use super::versus::loads::{BULK, FAILOVER, JAVA, Load, SLOW_DISK, STEADY};
+use super::{pipeline, volumes};
 use crate::report::Target::{self, AtLeast, AtMost};
 use crate::report::{Row, Table};
 
@@ -19,7 +19,7 @@ pub fn published() -> Vec<Table> {
     let some = |rows: Vec<Row>, words: &[&str]| {
         Vec::from_iter(rows.into_iter().filter(|row| words.iter().any(|word| row.label.contains(word))))
     };
-    vec![
+    let tables = [
         Table { title: WITH_CONSUMERS, rows: pipeline::rows(KAFKA) },
         Table { title: "Writing or reading alone, against Kafka, which doesn't sync", rows: chart() },
         Table {
@@ -35,11 +35,12 @@ pub fn published() -> Vec<Table> {
             rows: some(growth(), &["partitions, peak", "partitions, an idle", "partitions, from", "GB, from"]),
         },
         Table { title: "With TLS", rows: some(pair("tls", "plain", "plain text"), &["Latency of one"]) },
-    ]
+    ];
+    tables.into_iter().chain(volumes::rows::published()).collect()
 }
 
 pub fn tables() -> Vec<Table> {
-    vec![
+    let tables = [
         Table { title: WITH_CONSUMERS, rows: pipeline::rows(KAFKA) },
         Table { title: "Against Kafka, which doesn't sync", rows: chart().into_iter().chain(limits()).collect() },
         Table { title: "Against Kafka with `flush.messages=1`", rows: versus(STEADY, &[SYNCED]) },
@@ -57,7 +58,8 @@ pub fn tables() -> Vec<Table> {
         Table { title: "Against another binary, with librdkafka", rows: whole(OTHER) },
         Table { title: "Against another binary, with consumers", rows: pipeline::rows(OTHER) },
         Table { title: "Against another binary", rows: pair("this", "other", "other binary") },
-    ]
+    ];
+    tables.into_iter().chain(volumes::rows::tables()).collect()
 }
 
 /// The rows that the chart shows.

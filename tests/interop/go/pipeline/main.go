@@ -21,15 +21,14 @@ import (
 
 const (
 	valueBytes = 1024
-	inFlight   = 8192
 	patience   = time.Minute
 )
 
 type load struct {
 	servers, topic                string
 	partitions, readers, minBytes int
-	rate, records                 int
-	warmUp, length                time.Duration
+	rate, records, inFlight       int
+	warmUp, length, linger        time.Duration
 	began                         time.Time
 }
 
@@ -90,11 +89,11 @@ func (l *load) goesOn(sent int) bool {
 
 func (l *load) write(acks *tally) {
 	client := l.client(kgo.DefaultProduceTopic(l.topic), kgo.RecordPartitioner(kgo.ManualPartitioner()),
-		kgo.ProducerLinger(time.Millisecond), kgo.ProducerBatchCompression(kgo.NoCompression()),
-		kgo.MaxBufferedRecords(2*inFlight))
+		kgo.ProducerLinger(l.linger), kgo.ProducerBatchCompression(kgo.NoCompression()),
+		kgo.MaxBufferedRecords(2*l.inFlight))
 	// Records are used again, so that the client leaves the cores to the brokers.
-	unused, noise := make(chan []byte, inFlight), rand.NewChaCha8([32]byte{})
-	for range inFlight {
+	unused, noise := make(chan []byte, l.inFlight), rand.NewChaCha8([32]byte{})
+	for range l.inFlight {
 		value := make([]byte, valueBytes)
 		noise.Read(value)
 		unused <- value
@@ -134,7 +133,9 @@ func main() {
 	flag.IntVar(&l.partitions, "partitions", 1, "the partitions that get records")
 	flag.IntVar(&l.readers, "readers", 1, "consumers, which each read all new records")
 	flag.IntVar(&l.minBytes, "min-bytes", 1, "their fetch.min.bytes")
-	flag.IntVar(&l.rate, "rate", 0, "records a second; 0 keeps 8,192 in flight")
+	flag.IntVar(&l.rate, "rate", 0, "records a second; 0 is as many as possible")
+	flag.IntVar(&l.inFlight, "in-flight", 8192, "the most records without an ack")
+	flag.DurationVar(&l.linger, "linger", time.Millisecond, "linger.ms")
 	flag.IntVar(&l.records, "records", 0, "end after this many records, and not by time")
 	flag.DurationVar(&l.warmUp, "warm-up", 2*time.Second, "the time before the measurement")
 	flag.DurationVar(&l.length, "for", 10*time.Second, "the measured time")
@@ -157,6 +158,7 @@ func main() {
 		log.Fatal("records were read twice")
 	}
 	json.NewEncoder(os.Stdout).Encode(map[string]float64{
+		"records":       float64(acks.all),
 		"records_per_s": float64(acks.inWindow) / l.length.Seconds(),
 		"ack_p50_ms":    acks.percentileMs(50),
 		"ack_p99_ms":    acks.percentileMs(99),
