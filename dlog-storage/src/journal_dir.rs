@@ -1,7 +1,7 @@
 //! Keeps a node's journals on a second volume, and moves them there and back.
 //!
 //! A journal that is older than the data can look like a clean end. So each start puts its boot into
-//! a [`Stamp`] on both volumes, and the next start demands that they agree.
+//! a stamp on both volumes, and the next start demands that they agree.
 //!
 //! The data directory's stamp alone says where the journals are. A move first names its target there
 //! as a leftover, then copies, and then swaps the two names. So after a crash there is one valid

@@ -128,13 +128,16 @@ impl<D: Disk> Maker<'_, D> {
     /// Gives a new file its name. The content is synced first, then the name.
     pub(super) fn finish(&self, mut ready: JournalFile<D::File>) -> Result<JournalFile<D::File>, StorageError> {
         self.write_header(&ready)?;
-        if ready.is_filled() || !mutants::is(Mutant::AllocatedUnsynced) {
+        let syncs = ready.is_filled() || !mutants::is(Mutant::AllocatedUnsynced);
+        if syncs {
             ready.file.sync_data().map_err(|error| StorageError::sync(&ready.path, error))?;
         }
         ready.filled = ready.filled.max(FIRST_GROUP_AT);
         let path = self.path(ready.generation);
         self.disk.rename(&ready.path, &path).map_err(|error| StorageError::io("rename", &ready.path, error))?;
-        self.disk.sync_dir(self.dir).map_err(|error| StorageError::sync(self.dir, error))?;
+        if syncs {
+            self.disk.sync_dir(self.dir).map_err(|error| StorageError::sync(self.dir, error))?;
+        }
         // A file is saved from another program's removal only under the name by which it was opened.
         ready.file = self.disk.open(&path).map_err(|error| StorageError::io("open", &path, error))?;
         ready.path = path;

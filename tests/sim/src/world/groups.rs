@@ -41,7 +41,9 @@ impl World {
         if !matches!(self.phase, Phase::Safety | Phase::Core | Phase::Healed) {
             return;
         }
-        let most = if self.client_random.u8(0..16) == 0 { LONG_THINK_MS } else { 60 };
+        // On a slow network, a queue's workers need most of the coordinator's time to finish.
+        let yields = self.options.shape == Shape::Queues && self.phase != Phase::Safety;
+        let most = if self.client_random.u8(0..16) == 0 || yields { LONG_THINK_MS } else { 60 };
         let think = self.client_random.u64(0..=most) * MILLISECOND;
         self.schedule.after(think, Event::Group { client });
         let now = self.schedule.now();

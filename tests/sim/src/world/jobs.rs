@@ -71,7 +71,9 @@ impl World {
         let most = if pauses { 3 * LOCK_NS } else { 60 * MILLISECOND };
         self.schedule.after(self.client_random.u64(MILLISECOND..most), Event::Work { worker });
         self.jobs.end += u64::from(self.phase == Phase::Safety && self.client_random.u8(..4) == 0);
-        if self.jobs.workers[worker].awaits.is_some_and(|(_, asked)| now < asked + PATIENCE) {
+        // Each retry takes several of the small entries here, so quick ones can delay every answer for good.
+        let patience = if self.phase == Phase::Safety { PATIENCE } else { 10 * PATIENCE };
+        if self.jobs.workers[worker].awaits.is_some_and(|(_, asked)| now < asked + patience) {
             return;
         }
         self.jobs.attempts += 1;

@@ -106,13 +106,18 @@ impl Cluster {
 
     /// The flusher does all that it has to do. The replica doesn't hear of it yet.
     pub fn write_out(&mut self, id: ReplicaId) {
-        let (now, wall, mut more) = (self.now, self.wall_clock(), false);
+        let (mut now, wall, mut more) = (self.now, self.wall_clock(), false);
         while let Some(shard) = &mut self.node_mut(id).shard
             && (more || !shard.store.to_flusher.is_empty())
         {
             let (outputs, next) = shard.store.flush(now, wall, usize::MAX);
+            let next = next.expect("segments can be written");
+            more = next == Next::Now || shard.store.flusher.is_checkpointing();
+            if let Next::After(pause) = next {
+                // The cluster's clock stands still, but a checkpoint has pauses.
+                now = now.plus(pause);
+            }
             outputs.into_iter().for_each(|output| self.note_flushed(id, output));
-            more = next.expect("segments can be written") == Next::Now;
         }
     }
 

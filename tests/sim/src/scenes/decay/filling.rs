@@ -84,7 +84,8 @@ pub(crate) fn fill(disk: &SimDisk, random: &mut fastrand::Rng) -> Result<Acked, 
         let create = Create { intent: LogIndex(1), membership: Bytes::new(), start: LogPoint::default() };
         ops.insert(ReplicaId::new(NodeId(1), log), vec![WriteOp::Create(create)]);
     }
-    for number in 0..random.u64(1..=GROUPS_MAX) {
+    let groups = random.u64(1..=GROUPS_MAX);
+    for number in 0..groups {
         let mut writes = Vec::new();
         for (replica, of) in &mut replicas {
             // The first group makes them all.
@@ -99,7 +100,10 @@ pub(crate) fn fill(disk: &SimDisk, random: &mut fastrand::Rng) -> Result<Acked, 
         }
         store.commit(writes)?;
         store.write_out()?;
-        store.prepare(64 << 10)?;
+        // In the other runs, new journal files are only allocated.
+        if groups.is_multiple_of(2) {
+            store.prepare(64 << 10)?;
+        }
         let chance = match store.wants_checkpoint() {
             _ if !store.has_room(GROUP_MAX) => 1,
             true => CHECKPOINT_SOON,
