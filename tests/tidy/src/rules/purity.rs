@@ -69,10 +69,17 @@ const BANS: &[Ban] = &[
     },
     Ban {
         crates: &["dlog-storage"],
-        words: &["tokio::", "tonic::", "std::net", "thread::spawn", "thread::Builder"],
+        words: &["tokio::", "tonic::", "std::net", "thread::spawn"],
         tests_may: true,
         except: &[],
         why: "dlog-storage is synchronous and has no threads of its own",
+    },
+    Ban {
+        crates: &["dlog-storage"],
+        words: &["thread::Builder", "thread::scope"],
+        tests_may: true,
+        except: &[("dlog-storage/src/os_disk.rs", "syncs files at the same time, in threads that end with the call")],
+        why: "the simulator can't run threads: use Disk::sync_each",
     },
     Ban {
         crates: &["dlog-shard", "dlog-recovery"],
