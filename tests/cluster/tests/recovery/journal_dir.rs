@@ -10,8 +10,9 @@ fn keep_in(cluster: &mut Cluster, node: usize, dir: Option<&Path>) {
         Vec::from_iter(dir.map(|dir| ("DLOG_JOURNAL_DIR".into(), dir.display().to_string())));
 }
 
+/// A removed file may still be in the trash, from which nothing is read.
 fn has_journal(dir: &Path) -> bool {
-    files(dir).iter().any(|file| file.to_string_lossy().contains(".journal"))
+    files(dir).iter().any(|file| file.to_string_lossy().contains("/journal/"))
 }
 
 fn verify(cluster: &Cluster) -> Ran {
@@ -40,7 +41,7 @@ fn a_journal_moves_after_each_kill_and_leaves_no_copy() {
         cluster.log_dirs().values().flatten().for_each(|log| drop(cluster.inspect_log(log).expect_code(0)));
         keep_in(&mut cluster, 0, to);
         cluster.restart(0);
-        assert!(has_journal(to.unwrap_or(&data)) && !has_journal(from));
+        assert!(has_journal(to.unwrap_or(&data)) && !has_journal(from), "{:?}", files(from));
     }
     assert_eq!(values(&cluster, "t"), ["a", "b", "c"]);
     cluster.finish();
