@@ -162,8 +162,11 @@ impl<D: Disk> JournalDirs<'_, D> {
         for shard in self.shards() {
             is_used |= list(&disk, &shard.journal)?.iter().any(|name| generation_of(name).is_some());
         }
-        let detail = "it has the journal of another node, or of another state of this one; give --journal-dir an \
-                      empty folder, or empty this one if that node is gone for good";
+        let advice = match place {
+            Place::DataDir => "start with the same --journal-dir as before",
+            Place::Folder(_) => "give --journal-dir an empty folder, or empty this one if that node is gone for good",
+        };
+        let detail = format!("it has the journal of another node, or of another state of this one; {advice}");
         if is_used { self.refuse(place, detail) } else { Ok(()) }
     }
 
@@ -189,7 +192,8 @@ impl<D: Disk> JournalDirs<'_, D> {
                 let bytes = read_whole(&source, &path)?;
                 let write = || {
                     let file = target.create(&path)?;
-                    // Large writes would leave large pieces in the page cache, which small groups then pay for.
+                    // A large write makes the kernel cache the file in large pages.
+                    // Small writes to such pages are slower.
                     (0..)
                         .step_by(FILL_BYTES)
                         .zip(bytes.chunks(FILL_BYTES))

@@ -86,6 +86,16 @@ fn a_move_without_syncs_is_noticed() {
 }
 
 #[test]
+fn a_refused_move_back_never_advises_to_empty_the_data_directory() {
+    let mut machine = Machine::new(1, 1);
+    machine.disks[0].create_dir("shard-0/journal").expect("created");
+    whole_file::replace(&machine.disks[0], "shard-0/journal", &file_name(1), b"older").expect("written");
+    let refusal = machine.start(0).expect_err("two journals").to_string();
+    assert!(refusal.contains("the same --journal-dir") && !refusal.contains("empty"), "{refusal}");
+    machine.start(1).expect("the advice works");
+}
+
+#[test]
 fn a_wrong_volume_stops_the_start_and_changes_nothing() {
     let mut machine = Machine::new(1, 0);
     let before_the_move = machine.disks[0].copy(0);
