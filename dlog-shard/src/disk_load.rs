@@ -13,7 +13,7 @@ const SLOW_FACTOR: u32 = 5;
 const SATURATED: f64 = 0.7;
 /// A shorter time at the limit is a passing burst.
 const LIMITED_AFTER: Duration = Duration::from_secs(10);
-/// From this share on, background work slows down.
+/// From this share of the time in slow syncs on, background work slows down.
 const DISTURBED: f64 = 0.1;
 /// Background work always keeps this share of its rate.
 const BACKGROUND_MIN: f64 = 0.25;

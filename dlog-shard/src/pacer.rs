@@ -22,7 +22,7 @@ impl Pacer {
         Pacer { ahead: 0.0, as_of: now, rate: 1.0 }
     }
 
-    /// Counts a step that began at `now`. If it couldn't wait for its pause, later ones don't make up for that.
+    /// Counts a step that began at `now`. If it began early, later steps don't wait longer.
     pub fn count(&mut self, now: MonotonicTime, bytes: u64) {
         self.pause(now, self.rate);
         self.ahead = self.ahead.min(0.0) + bytes as f64;

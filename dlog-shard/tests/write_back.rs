@@ -23,7 +23,8 @@ impl FlusherPort<SimDisk> for Port {
     fn add_readers(&mut self, _: &[WrittenOut], _: impl Fn(ReplicaId) -> Option<LogReader<SimDisk>>) {}
 }
 
-/// The flusher's syncs in each 100 ms of a stream over logs that grow alike. A checkpoint begins in the middle.
+/// Counts the flusher's syncs in each 100 ms, while all logs grow at the same rate.
+/// A checkpoint begins after half of the time.
 fn syncs(mb_per_s: u64, logs: u64, ms: u64) -> Vec<u64> {
     let disk = SimDisk::new(SimDiskOptions::default());
     let shard = ShardIdentity { cluster: ClusterId([1; 16]), shard: ShardId(0) };

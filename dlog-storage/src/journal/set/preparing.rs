@@ -116,11 +116,7 @@ impl<D: Disk> Maker<'_, D> {
 
     pub(super) fn begin(&self, generation: u64, bytes: u64) -> Result<JournalFile<D::File>, StorageError> {
         let path = format!("{}.tmp", self.path(generation));
-        match self.disk.remove(&path) {
-            Ok(()) => {}
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
-            Err(error) => return Err(StorageError::io("remove", &path, error)),
-        }
+        quarantine::remove_if_there(self.disk, &path)?;
         let file = self.disk.create(&path).map_err(|error| StorageError::io("create", &path, error))?;
         Ok(JournalFile { generation, bytes, filled: 0, path, file })
     }
