@@ -179,9 +179,7 @@ impl PeerTable {
             Ordering::Less | Ordering::Equal if mutants::is(Mutant::StaleBootAccepted) => Ok(false),
             Ordering::Less => Err(PeerRefused::OldCopy { node, number, seen }),
             Ordering::Equal => Err(PeerRefused::Twin(node)),
-            Ordering::Greater if is_other_line(known, peer) => Err(PeerRefused::OtherLine { node, number }),
-            Ordering::Greater if mutants::is(Mutant::RecoveredLessAccepted) => Ok(true),
-            Ordering::Greater => lost(known, peer).map_or(Ok(true), Err),
+            Ordering::Greater => refusal_of_later(known, peer).map_or(Ok(true), Err),
         }
     }
 
@@ -241,11 +239,18 @@ impl PeerTable {
     }
 }
 
-/// Whether a later start certainly doesn't follow from the known one, or follows from a barred one.
-/// `false` if its list of earlier boots is too short to decide this.
-fn is_other_line(known: &PeerStarts, peer: &PeerIdentity) -> bool {
-    let from_barred = known.barred.is_some_and(|barred| peer.earlier.follows(peer.boot, barred) == Some(true));
-    from_barred || peer.earlier.follows(peer.boot, known.boot) == Some(false)
+/// Why a later start is refused, if it is. A list of earlier boots that is too short refuses nothing.
+///
+/// The barred start is checked last, because the first refusal bars this one. A start opens several
+/// connections, and each must be told the same reason.
+fn refusal_of_later(known: &PeerStarts, peer: &PeerIdentity) -> Option<PeerRefused> {
+    let follows = |boot| peer.earlier.follows(peer.boot, boot);
+    let other_line = PeerRefused::OtherLine { node: peer.node, number: peer.boot.number };
+    if follows(known.boot) == Some(false) {
+        return Some(other_line);
+    }
+    let lost = lost(known, peer).filter(|_| !mutants::is(Mutant::RecoveredLessAccepted));
+    lost.or((known.barred.and_then(follows) == Some(true)).then_some(other_line))
 }
 
 /// The error for the first shard that recovered less than the node had reported as synced. A start

@@ -187,7 +187,10 @@ fn what_follows_from_a_barred_start_is_another_line() {
     // A copy that was taken within boot 3 has it among its own, but lost what was said since.
     table.synced(NodeId(2), Boot { number: 3, random: 30 }, ShardId(0), GroupNumber(9));
     let copy = PeerIdentity { recovered: recovered(&[8]), ..with(4, 41, &[30]) };
-    assert!(matches!(admit(&mut table, &copy), Err(PeerRefused::RecoveredLess { .. })));
+    for hello in 1..=2 {
+        let refused = admit(&mut table, &copy);
+        assert!(matches!(refused, Err(PeerRefused::RecoveredLess { .. })), "hello {hello}: {refused:?}");
+    }
     assert_eq!(check(&table, &with(4, 41, &[30])), other_line(4));
     assert_eq!(check(&table, &with(5, 51, &[41, 30])), other_line(5));
     assert_eq!(check(&table, &with(5, 50, &[40, 30])), Ok(true), "the directory that went on");

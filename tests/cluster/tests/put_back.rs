@@ -67,11 +67,14 @@ fn within_a_boot_is_refused_and_a_restart_is_not() {
     assert!((0..2).any(|node| cluster.nodes[node].stderr().contains("but had reported group")), "nobody refused it");
     // However often it is started.
     for _ in 0..2 {
+        let before = cluster.nodes[2].stderr().len();
         cluster.nodes[2].start();
         assert_eq!(cluster.nodes[2].wait_end(), NEEDS_OPERATOR, "it said:\n{}", cluster.nodes[2].stderr());
+        // The reason depends on whether its journal has meanwhile passed the group that it had reported.
+        let said = cluster.nodes[2].stderr().split_off(before);
+        let reasons = ["but had reported group", "does not follow its last known boot"];
+        assert!(reasons.iter().any(|reason| said.contains(reason)), "n3 says something else:\n{said}");
     }
-    let said = cluster.nodes[2].stderr();
-    assert!(said.contains("does not follow its last known boot"), "n3 says something else:\n{said}");
     for topic in [BEFORE, AFTER] {
         input.assert_exact("what the leaders give", &cluster.consume(topic, None));
     }
