@@ -313,6 +313,9 @@ pub const DIRECT_FIRST_BYTES: u64 = 1536 * KIB as u64;
 /// The same for a log whose direct writes have ended before. Each beginning makes a new segment, so
 /// short bursts would leave many small files.
 pub const DIRECT_AFTER_BYTES: u64 = 8 * MIB as u64;
+/// Bytes of a shard's direct writes after which a checkpoint is due. They hardly fill the journal, but a start
+/// after a crash reads them all to rebuild the producer tables.
+pub const DIRECT_CHECKPOINT_BYTES: u64 = 256 * MIB as u64;
 /// Bytes of durable frames that wait to be written to their segments. At this limit, the next group
 /// waits, which slows the producers down. On a full disk, the length of the journal is the limit
 /// instead.

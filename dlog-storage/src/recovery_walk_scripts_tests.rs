@@ -36,7 +36,7 @@ pub(super) fn options() -> StoreOptions {
         // "as of 9" stands in the checkpoint, "as of 10" in a file.
         checkpoint_table_bytes: 7,
         // Three frames at once are large.
-        direct_write: DirectWriteOptions { write_bytes: 900, first_bytes: 900, after_bytes: 900 },
+        direct_write: DirectWriteOptions { write_bytes: 900, first_bytes: 900, after_bytes: 900, ..Default::default() },
         state_logs: {
             let options = StateLogOptions { segment_bytes: 1024, kept_entries: 2, kept_bytes: 4096 };
             StateLogs { group_zero: options, coordinators: options }

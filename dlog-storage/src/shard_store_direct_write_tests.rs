@@ -17,6 +17,7 @@ fn options() -> StoreOptions {
             write_bytes: LARGE,
             first_bytes: 2 * LARGE as u64,
             after_bytes: 4 * LARGE as u64,
+            checkpoint_bytes: 4 * LARGE as u64,
         },
         tail_cache_bytes: 0,
         ..super::tests::options()
@@ -110,6 +111,18 @@ fn large_writes_in_a_row_are_written_once() {
     stream.store.write_out().expect("written out");
     stream.has_all(&stream.store, 0);
     stream.has_all_after_a_power_loss(0);
+}
+
+#[test]
+fn direct_writes_ask_for_a_checkpoint_although_the_journal_stays_empty() {
+    let mut stream = Stream::under_way();
+    for _ in 0..2 {
+        stream.store.checkpoint(Vec::new()).expect("made");
+        assert_eq!(stream.routes("LLL"), "DDD");
+        assert!(!stream.store.wants_checkpoint());
+        assert_eq!(stream.routes("L"), "D");
+        assert!(stream.store.wants_checkpoint());
+    }
 }
 
 #[test]

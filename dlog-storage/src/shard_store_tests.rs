@@ -22,7 +22,12 @@ pub(super) fn options() -> StoreOptions {
         },
         log: LogOptions { segment_bytes: 4096, index_interval_bytes: 512 },
         tail_cache_bytes: 16 << 10,
-        direct_write: DirectWriteOptions { write_bytes: 1000, first_bytes: 1500, after_bytes: 1500 },
+        direct_write: DirectWriteOptions {
+            write_bytes: 1000,
+            first_bytes: 1500,
+            after_bytes: 1500,
+            ..Default::default()
+        },
         ..StoreOptions::default()
     }
 }

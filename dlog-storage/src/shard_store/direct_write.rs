@@ -18,7 +18,7 @@ use crate::recovery::ShardPaths;
 use crate::replica_meta::ReplicaMeta;
 use crate::segment::{SEGMENT_HEADER_BYTES, SegmentHeader, write_frames};
 use dlog_core::compaction::entry::is_roll;
-use dlog_core::limits::{DIRECT_AFTER_BYTES, DIRECT_FIRST_BYTES, DIRECT_WRITE_BYTES};
+use dlog_core::limits::{DIRECT_AFTER_BYTES, DIRECT_CHECKPOINT_BYTES, DIRECT_FIRST_BYTES, DIRECT_WRITE_BYTES};
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::write::{LogPoint, ReplicaWrite, WriteOp};
 use dlog_core::{Frame, LogId, Offset, ReplicaId};
@@ -42,6 +42,8 @@ pub struct DirectWriteOptions {
     pub first_bytes: u64,
     /// The same for a log whose direct writes have ended before.
     pub after_bytes: u64,
+    /// A checkpoint is due after this many bytes of direct writes.
+    pub checkpoint_bytes: u64,
 }
 
 impl Default for DirectWriteOptions {
@@ -50,6 +52,7 @@ impl Default for DirectWriteOptions {
             write_bytes: DIRECT_WRITE_BYTES,
             first_bytes: DIRECT_FIRST_BYTES,
             after_bytes: DIRECT_AFTER_BYTES,
+            checkpoint_bytes: DIRECT_CHECKPOINT_BYTES,
         }
     }
 }
@@ -125,6 +128,8 @@ pub(super) struct DirectWriter<D: Disk> {
     pub(super) once: BTreeSet<ReplicaId>,
     /// The bytes that such replicas must still get for the segments that they have begun.
     owed: BTreeMap<ReplicaId, u64>,
+    /// The bytes written since the last checkpoint began.
+    since_checkpoint: u64,
     segment_bytes: u64,
     segment_bytes_of: BTreeMap<ReplicaId, u64>,
 }
@@ -149,6 +154,7 @@ impl<D: Disk> DirectWriter<D> {
             without_folder,
             once,
             owed,
+            since_checkpoint: 0,
             segment_bytes,
             segment_bytes_of,
         }
@@ -303,6 +309,7 @@ impl<D: Disk> DirectWriter<D> {
         };
         let placements = share.frames.iter().map(placement).collect();
         open.next = position;
+        self.since_checkpoint += share.bytes as u64;
         Ok(placements)
     }
 
@@ -321,6 +328,10 @@ impl<D: Disk> DirectWriter<D> {
         self.without_folder.retain(|_, created| *created > group);
     }
 
+    pub(super) fn wants_checkpoint(&self) -> bool {
+        self.since_checkpoint >= self.options.checkpoint_bytes
+    }
+
     /// Notes that a checkpoint begins, which includes all earlier groups. Returns the replicas whose
     /// segments this side keeps: all but those that retention may remove.
     pub(super) fn checkpoint_begins(&mut self, metas: &BTreeMap<ReplicaId, ReplicaMeta>) -> BTreeSet<ReplicaId> {
@@ -328,6 +339,7 @@ impl<D: Disk> DirectWriter<D> {
             let end = metas.get(replica).and_then(|meta| meta.last).map(|last| last.next_offset);
             stream.open.take_if(|open| open.log_start >= end || open.end == FIRST_AT);
         }
+        self.since_checkpoint = 0;
         let [since, before] = &mut self.young;
         before.append(since);
         self.streams.keys().copied().filter(|replica| self.has_segment(*replica)).collect()

@@ -257,7 +257,7 @@ impl<D: Disk> JournalSide<D> {
 
     /// Whether a checkpoint is due. Normally there is one for each new journal file. If many logs
     /// have new frames, there is one for several files. When the journal has few files left,
-    /// checkpoints are more frequent.
+    /// checkpoints are more frequent. Direct writes ask for their own.
     pub fn wants_checkpoint(&self) -> bool {
         let files_max = self.journal.options().files_max;
         let crowded = self.journal.used_files() + 1 >= files_max;
@@ -266,7 +266,10 @@ impl<D: Disk> JournalSide<D> {
         let longest = (files_max.saturating_sub(CHECKPOINT_SPARE_FILES) / 2).max(1);
         let files = (1 + self.appended.len() / CHECKPOINT_LOGS_PER_FILE).min(longest);
         let begun = self.journal.position().generation.saturating_sub(self.need.newest);
-        begun >= files as u64 || (crowded && self.need.from < self.need.newest) || self.journal.has_marked_old_file()
+        begun >= files as u64
+            || (crowded && self.need.from < self.need.newest)
+            || self.journal.has_marked_old_file()
+            || self.direct_write.wants_checkpoint()
     }
 
     /// Begins to replace all journal files, and so to erase what they hold. It takes calls of

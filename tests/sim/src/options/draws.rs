@@ -73,8 +73,12 @@ pub(super) fn draw_store(random: &mut fastrand::Rng, value_bytes_max: usize) -> 
     }
     // Likewise half of them place what is large there.
     if options.state_logs.group_zero.kept_entries.is_multiple_of(2) {
-        options.direct_write =
-            DirectWriteOptions { write_bytes: value_bytes_max.min(1000), first_bytes: 2000, after_bytes: 2000 };
+        options.direct_write = DirectWriteOptions {
+            write_bytes: value_bytes_max.min(1000),
+            first_bytes: 2000,
+            after_bytes: 2000,
+            ..Default::default()
+        };
     }
     options
 }
