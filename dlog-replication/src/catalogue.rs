@@ -146,7 +146,7 @@ impl Catalogue {
             Ok(outcome) => outcome,
             Err(rejection) => CommandOutcome::Rejected(rejection),
         };
-        if let Some(entry) = command.audit.filter(|_| !changes.is_empty()) {
+        if let Some(entry) = command.audit.filter(|_| !changes.is_empty() || outcome == CommandOutcome::ChangeNoted) {
             self.audit.insert(index, entry, &mut changes);
         }
         self.requests.insert(index, command.id, outcome.clone(), &mut changes);
@@ -217,6 +217,7 @@ impl Catalogue {
             CommandBody::NoteCopies(notes) => Ok(self.note_copies(notes, changes)),
             CommandBody::SetGroupSession(set) => self.set_group_session(set, changes),
             CommandBody::SetTopicDefaults(set) => self.set_topic_defaults(set, changes),
+            CommandBody::NoteChange(_) => Ok(CommandOutcome::ChangeNoted),
             CommandBody::RaiseLevel(raise) => {
                 self.raise_level(raise.level, changes);
                 Ok(CommandOutcome::LevelRaised { level: self.level })

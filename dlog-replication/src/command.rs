@@ -26,6 +26,7 @@
 //! | 30 | [`NoteCopies`] |
 //! | 31 | [`SetGroupSession`] |
 //! | 32 | [`SetTopicDefaults`] |
+//! | 33 | [`NoteChange`] |
 //!
 //! The logs of group 0 contain these tags, so they are never reused. A new kind of command gets the
 //! next tag and a level (`level.rs`). It is proposed only once every node of the cluster knows it,
@@ -39,7 +40,7 @@ mod tiering;
 pub use crate::node_state::SetNodeState;
 pub use copies::{CopyLoss, CopyNote, NoteCopies};
 pub use defaults::SetTopicDefaults;
-pub use groups::SetGroupSession;
+pub use groups::{NoteChange, SetGroupSession};
 pub use tiering::SetTierStore;
 
 use crate::access::ChangeAccess;
@@ -140,6 +141,9 @@ pub enum CommandBody {
     /// Changes the defaults of new topics.
     #[prost(message, tag = "32")]
     SetTopicDefaults(SetTopicDefaults),
+    /// Records a change outside the catalogue in the audit.
+    #[prost(message, tag = "33")]
+    NoteChange(NoteChange),
 }
 
 /// Adds the bootstrap set to the catalogue. So the catalogue has every node of the cluster before
@@ -454,7 +458,7 @@ struct Envelope {
     audit: Option<AuditEntry>,
     #[prost(
         oneof = "CommandBody",
-        tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 26, 27, 28, 29, 30, 31, 32"
+        tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 26, 27, 28, 29, 30, 31, 32, 33"
     )]
     body: Option<CommandBody>,
 }

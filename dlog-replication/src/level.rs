@@ -55,6 +55,7 @@
 //! - batches above 8 MiB, and the list of a topic's settings that took effect at this level
 //! - the setting `protected`
 //! - five replicas for coordinators
+//! - changes of queues in the audit: [`NoteChange`](crate::command::NoteChange)
 
 use crate::command::CommandBody;
 use crate::settings::level_of;
@@ -119,6 +120,8 @@ pub const LEVEL_OF_PROTECTION: u32 = 7;
 pub const LEVEL_OF_FIVE_COORDINATORS: u32 = 7;
 /// The level from which a node may move its journals to another folder, where no older version finds them.
 pub const LEVEL_OF_JOURNAL_DIR: u32 = 7;
+/// The level from which the audit has the changes of queues.
+pub const LEVEL_OF_NOTED_CHANGES: u32 = 7;
 
 impl CommandBody {
     /// The level that the catalogue must have before such a command may be proposed.
@@ -142,6 +145,7 @@ impl CommandBody {
             CommandBody::NoteCopies(_) => LEVEL_OF_COPY_NOTES,
             CommandBody::SetGroupSession(_) => LEVEL_OF_GROUP_SESSIONS,
             CommandBody::SetTopicDefaults(_) => LEVEL_OF_TOPIC_DEFAULTS,
+            CommandBody::NoteChange(_) => LEVEL_OF_NOTED_CHANGES,
             // `RaiseLevel` is proposed only once every node has reported that it supports it.
             _ => 0,
         }

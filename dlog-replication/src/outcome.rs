@@ -94,6 +94,8 @@ pub enum CommandOutcome {
     GroupSessionSet,
     /// The cluster has defaults for new topics.
     TopicDefaultsSet,
+    /// The audit has the command's entry.
+    ChangeNoted,
     /// Nothing was changed.
     Rejected(Rejection),
 }
@@ -276,6 +278,7 @@ impl CommandOutcome {
                 | (CommandOutcome::CopiesNoted, CommandBody::NoteCopies(_))
                 | (CommandOutcome::GroupSessionSet, CommandBody::SetGroupSession(_))
                 | (CommandOutcome::TopicDefaultsSet, CommandBody::SetTopicDefaults(_))
+                | (CommandOutcome::ChangeNoted, CommandBody::NoteChange(_))
         )
     }
 }
@@ -309,6 +312,7 @@ impl From<&CommandOutcome> for OutcomeValue {
             CommandOutcome::CopiesNoted => OutcomeValue { kind: 26, ..empty },
             CommandOutcome::GroupSessionSet => OutcomeValue { kind: 27, ..empty },
             CommandOutcome::TopicDefaultsSet => OutcomeValue { kind: 28, ..empty },
+            CommandOutcome::ChangeNoted => OutcomeValue { kind: 29, ..empty },
             CommandOutcome::Rejected(rejection) => {
                 OutcomeValue { kind: 7, code: rejection.code as u32, message: rejection.message.clone(), ..empty }
             }
@@ -342,6 +346,7 @@ impl OutcomeValue {
             26 => CommandOutcome::CopiesNoted,
             27 => CommandOutcome::GroupSessionSet,
             28 => CommandOutcome::TopicDefaultsSet,
+            29 => CommandOutcome::ChangeNoted,
             _ => return None,
         })
     }
@@ -367,6 +372,7 @@ mod tests {
             CommandOutcome::LevelRaised { level: 2 },
             CommandOutcome::PartitionsAdded { topic: TopicId(9), before: 4 },
             CommandOutcome::TierStoreSet,
+            CommandOutcome::ChangeNoted,
             CommandOutcome::Rejected(Rejection::new(RejectionCode::TopicExists, "topic \"a\" exists")),
         ];
         for outcome in outcomes {

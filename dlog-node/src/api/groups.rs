@@ -6,6 +6,7 @@ mod committed_offsets;
 pub mod finding;
 pub(crate) mod gathering;
 pub mod members;
+mod queue_changes;
 mod reader;
 mod show;
 
@@ -20,6 +21,7 @@ use dlog_groups::{Answer, GroupError};
 use dlog_protocol::status::from_status;
 use dlog_protocol::v1;
 use dlog_protocol::v1::groups_client::GroupsClient;
+pub(super) use queue_changes::Named;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -31,6 +33,7 @@ use tonic::{Response, Status};
 use super::cluster::metadata::Metadata;
 use crate::auth::{Caller, Operation, Permission};
 use crate::base::errors::shutting_down;
+use crate::cluster::audit;
 use crate::state::context::NodeContext;
 
 /// The calls about consumer groups. Clones share the node.
@@ -217,10 +220,28 @@ impl GroupApi {
     ) -> Result<v1::CommitPositionsResponse, ErrorDetail> {
         let topics = request.positions.iter().map(|position| &position.topic).chain(request.topic_ids.keys());
         self.check(caller, Operation::Read, &request.group, topics)?;
-        match self.coordinator(&request.group).await? {
-            Some(mut node) => forwarded(node.commit_positions(self.context.peers.request(request)).await),
-            None => committed_offsets::commit(self, request).await,
+        let what = self.allow_commit(caller, &request, false).await?;
+        let commit = async {
+            match self.coordinator(&request.group).await? {
+                Some(mut node) => forwarded(node.commit_positions(self.context.peers.request(request)).await),
+                None => committed_offsets::commit(self, request).await,
+            }
+        };
+        audit::record(&self.context, caller, what, commit, |_| true).await
+    }
+
+    /// Checks a commit that may be a queue's seek. A member's commit never is.
+    async fn allow_commit(
+        &self,
+        caller: &Caller,
+        request: &v1::CommitPositionsRequest,
+        is_copied: bool,
+    ) -> Result<Option<String>, ErrorDetail> {
+        if request.membership.as_ref().is_some_and(|member| member.generation >= 0) {
+            return Ok(None);
         }
+        let topics = request.positions.iter().map(|position| position.topic.clone()).collect();
+        self.allow_seek(caller, &request.group, topics, is_copied).await
     }
 
     /// Commits offsets for a mirror.
@@ -235,10 +256,14 @@ impl GroupApi {
         let topics = request.positions.iter().map(|position| &position.topic).chain(request.topic_ids.keys());
         self.check(caller, Operation::Read, &request.group, topics)?;
         super::copy::notes::check_level(&self.context).await?;
-        match self.coordinator(&request.group).await? {
-            Some(mut node) => forwarded(node.commit_copied(self.context.peers.request(request)).await),
-            None => committed_offsets::commit_copied(self, request).await,
-        }
+        let what = self.allow_commit(caller, &request, true).await?;
+        let commit = async {
+            match self.coordinator(&request.group).await? {
+                Some(mut node) => forwarded(node.commit_copied(self.context.peers.request(request)).await),
+                None => committed_offsets::commit_copied(self, request).await,
+            }
+        };
+        audit::record(&self.context, caller, what, commit, |_| true).await
     }
 
     /// Describes a group for a mirror, without the topics that the caller may not see.
@@ -321,10 +346,14 @@ impl GroupApi {
         if self.is_unused().await? {
             return Err(unknown_group(&request.group));
         }
-        match self.coordinator(&request.group).await? {
-            Some(mut node) => forwarded(node.delete_group(self.context.peers.request(request)).await),
-            None => committed_offsets::delete(self, request).await,
-        }
+        let what = self.deletion_entry(&request.group, &request.topics).await?;
+        let delete = async {
+            match self.coordinator(&request.group).await? {
+                Some(mut node) => forwarded(node.delete_group(self.context.peers.request(request)).await),
+                None => committed_offsets::delete(self, request).await,
+            }
+        };
+        audit::record(&self.context, caller, what, delete, |_| true).await
     }
 
     /// Passes the coordinator's answers to a reader. If the reader disconnects or loses its

@@ -12,7 +12,9 @@ pub use calls::loses;
 pub use take::{Jobs, Source, Take, Taken};
 
 use super::groups::{GroupApi, refusal, unexpected};
+use crate::auth::Caller;
 use crate::base::errors::invalid_argument;
+use crate::cluster::audit;
 use crate::shard::read::Splits;
 use crate::state::context::NodeContext;
 use dlog_core::error::{ErrorCode, ErrorDetail, Outcome, Stage};
@@ -73,17 +75,45 @@ impl QueueApi {
         if self.groups.is_unused().await? { Err(unknown_queue(queue)) } else { Ok(()) }
     }
 
-    /// Sends a request to a queue's coordinator on this node.
+    /// Sends a client's request to a coordinator on this node. One that changes a queue is checked and audited.
     ///
     /// # Errors
-    /// If the coordinator isn't here. The inner result is its answer.
-    pub async fn ask_here(&self, request: Request) -> Result<Result<Answer, GroupError>, ErrorDetail> {
+    /// `permission_denied`; if the coordinator isn't here. The inner result is its answer.
+    pub async fn ask_group_for(
+        &self,
+        caller: &Caller,
+        name: &str,
+        request: GroupRequest,
+    ) -> Result<Result<dlog_groups::Answer, GroupError>, ErrorDetail> {
+        let what = match &request {
+            GroupRequest::Delete { .. } => self.groups.deletion_entry(name, &[]).await?,
+            GroupRequest::DeleteOffsets { topics, .. } if !topics.is_empty() => {
+                self.groups.deletion_entry(name, topics).await?
+            }
+            GroupRequest::Queue(asked) => match &**asked {
+                Request::Seek { topics, .. } => {
+                    self.groups.allow_seek(caller, name, topics.iter().cloned().collect(), false).await?
+                }
+                _ => None,
+            },
+            _ => None,
+        };
+        audit::record(self.context(), caller, what, self.context().ask_group(name, request), Result::is_ok).await
+    }
+
+    /// The same for a request that only queues have.
+    ///
+    /// # Errors
+    /// As [`QueueApi::ask_group_for`].
+    pub async fn ask_for(&self, caller: &Caller, request: Request) -> Result<Result<Answer, GroupError>, ErrorDetail> {
         let queue = request.queue().to_owned();
-        match self.context().ask_group(&queue, GroupRequest::Queue(Box::new(request))).await? {
-            Ok(dlog_groups::Answer::Queue(answer)) => Ok(Ok(*answer)),
-            Ok(_) => Err(unexpected()),
-            Err(error) => Ok(Err(error)),
-        }
+        of_queue(self.ask_group_for(caller, &queue, GroupRequest::Queue(Box::new(request))).await?)
+    }
+
+    /// Sends a request to a queue's coordinator on this node. The inner result is its answer.
+    async fn ask_here(&self, request: Request) -> Result<Result<Answer, GroupError>, ErrorDetail> {
+        let queue = request.queue().to_owned();
+        of_queue(self.context().ask_group(&queue, GroupRequest::Queue(Box::new(request))).await?)
     }
 
     async fn ask(&self, request: Request) -> Result<Answer, ErrorDetail> {
@@ -144,6 +174,14 @@ impl QueueApi {
     /// Those of the coordinator, and if it isn't here.
     pub async fn answer_exchange(&self, message: &QueueMessage) -> Result<QueueMessage, ErrorDetail> {
         self.exchange_here(decode(message)?).await.map(|exchanged| encode(&exchanged))
+    }
+}
+
+fn of_queue(answer: Result<dlog_groups::Answer, GroupError>) -> Result<Result<Answer, GroupError>, ErrorDetail> {
+    match answer {
+        Ok(dlog_groups::Answer::Queue(answer)) => Ok(Ok(*answer)),
+        Ok(_) => Err(unexpected()),
+        Err(error) => Ok(Err(error)),
     }
 }
 

@@ -35,7 +35,7 @@ impl<'a> Permission<'a> {
 
     /// Says what a user may not do, and the command that allows it.
     pub(super) fn refusal(self, user: &str) -> String {
-        use Operation::{Alter, Create, Delete, Describe, DescribeConfigs, Read, Write};
+        use Operation::{Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, Read, Write};
         // Quote unusual names, so that a name can't be mistaken for the advice after it.
         let name = if text::quote(self.name) == self.name { self.name.to_owned() } else { format!("{:?}", self.name) };
         let grant = |flags: &str| text::command("dlog user grant", &[user], flags);
@@ -52,16 +52,11 @@ impl<'a> Permission<'a> {
             (Resource::Topic, Create) => (format!("create topic {name}"), grant_with("--admin")),
             (Resource::Topic, Delete) => (format!("delete topic {name} or its records"), grant_with("--admin")),
             (Resource::Topic, _) => (format!("alter topic {name}"), grant_with("--admin")),
-            (Resource::Group, Delete) if !owns_names => return format!("only an admin can delete group {name}"),
+            (Resource::Group, Delete) => (format!("delete group {name}"), grant_with("--group-admin")),
+            (Resource::Group, AlterConfigs) => (format!("alter queue or group {name}"), grant_with("--group-admin")),
             (Resource::Group, _) if !owns_names => (format!("use group {name}"), grant_with("--group")),
             (Resource::TransactionalId, _) if !owns_names => {
                 (format!("use transactional id {name}"), grant_with("--transactional-id"))
-            }
-            (Resource::Group, Delete) => {
-                return format!(
-                    "{user} may delete the groups {user} and {user}.…, not {name}. Only an admin can delete other \
-                     groups"
-                );
             }
             (Resource::TransactionalId, _) => {
                 let or_grant = grant_with("--transactional-id").map(|command| format!(", or: {command}"));

@@ -1,5 +1,6 @@
 //! Records who changes what: in the command itself, for `dlog audit`, and in this node's log.
 
+use super::registration::command;
 use crate::auth::Caller;
 use crate::base::clock::wall_clock;
 use crate::state::context::NodeContext;
@@ -9,8 +10,15 @@ use dlog_core::{NodeId, TopicId};
 use dlog_protocol::tls::Fingerprint;
 use dlog_replication::access::{ChangeAccess, PasswordName};
 use dlog_replication::catalogue::AuditEntry;
-use dlog_replication::level::LEVEL_OF_ACCESS;
-use dlog_replication::{Catalogue, CommandBody, NodeState, TopicSettings};
+use dlog_replication::command::NoteChange;
+use dlog_replication::level::{LEVEL_OF_ACCESS, LEVEL_OF_NOTED_CHANGES};
+use dlog_replication::{Catalogue, Command, CommandBody, NodeState, TopicSettings};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::oneshot;
+
+/// How long the answer to a change waits for its entry. It is enough for several elections.
+const NOTE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The entry that a command carries; `None` while older nodes wouldn't keep it.
 pub fn entry(context: &NodeContext, caller: &Caller, what: &str) -> Option<AuditEntry> {
@@ -57,6 +65,43 @@ impl Drop for Line {
             None => tracing::info!(what, user, login, address, "a change may have been made"),
             Some(false) => {}
         }
+    }
+}
+
+/// Makes a change outside the catalogue, and records it as `what`, unless it is refused. The entry is written
+/// by a task of its own, so a caller can't avoid it by disconnecting.
+pub async fn record<T>(
+    context: &Arc<NodeContext>,
+    caller: &Caller,
+    what: Option<String>,
+    change: impl Future<Output = Result<T, ErrorDetail>>,
+    is_applied: fn(&T) -> bool,
+) -> Result<T, ErrorDetail> {
+    let Some(what) = what else { return change.await };
+    let line = Line::begin(caller, dlog_core::text::escape(&what).into_owned());
+    let (finish, finished) = oneshot::channel();
+    let noting = tokio::spawn(note(Arc::clone(context), line, finished));
+    let result = change.await;
+    match &result {
+        Ok(answer) => _ = finish.send(is_applied(answer)),
+        Err(error) if error.outcome == Outcome::Rejected => _ = finish.send(false),
+        Err(_) => drop(finish),
+    }
+    let _ = noting.await;
+    result
+}
+
+async fn note(context: Arc<NodeContext>, mut line: Line, finished: oneshot::Receiver<bool>) {
+    line.is_applied = finished.await.ok();
+    if line.is_applied == Some(false) || context.catalogue().level() < LEVEL_OF_NOTED_CHANGES {
+        return;
+    }
+    let what = if line.is_applied.is_some() { line.what.clone() } else { format!("{} (outcome unknown)", line.what) };
+    let audit = entry(&context, &line.caller, &what);
+    let noting = Command { audit, ..command(CommandBody::NoteChange(NoteChange {})) };
+    drop(line);
+    if let Err(error) = context.group_zero.execute(&noting, NOTE_TIMEOUT).await {
+        tracing::warn!(what, %error, "the audit may lack a change");
     }
 }
 

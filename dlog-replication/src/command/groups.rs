@@ -9,3 +9,7 @@ pub struct SetGroupSession {
     #[prost(uint32, tag = "2")]
     pub session_ms: u32,
 }
+
+/// Only adds its audit entry, for a change that a coordinator has made. Level 7.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct NoteChange {}

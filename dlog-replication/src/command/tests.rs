@@ -110,6 +110,7 @@ fn commands() -> Vec<(CommandBody, &'static str)> {
         ),
         (CommandBody::RaiseLevel(RaiseLevel { level: 2 }), "ba01020802"),
         (CommandBody::CreateCoordinators(CreateCoordinators {}), "d20100"),
+        (CommandBody::NoteChange(NoteChange {}), "8a0200"),
         (CommandBody::SetTierStore(SetTierStore::new((1 << 64) + 2)), "ea0112090100000000000000110200000000000000"),
     ]
 }

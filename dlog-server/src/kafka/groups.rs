@@ -49,7 +49,7 @@ pub(super) async fn ask(
 ) -> Result<Answer, ResponseError> {
     check_permission(broker, key, group).inspect_err(|error| broker.count_error(key, error.code()))?;
     let context = broker.context();
-    let answer = match context.ask_group(group, request).await {
+    let answer = match broker.queues.ask_group_for(&broker.caller, group, request).await {
         Ok(Ok(mut answer)) => {
             if let Answer::Described(group) = &mut answer {
                 add_classic_format(&context.catalogue(), group);

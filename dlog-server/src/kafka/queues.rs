@@ -21,6 +21,7 @@ fn refusal(error: ErrorDetail) -> KafkaError {
     let code = match error.code {
         _ if error.reason == Some(ErrorReason::NotAQueue) => ResponseError::GroupIdNotFound,
         ErrorCode::UnknownGroup => ResponseError::GroupIdNotFound,
+        ErrorCode::PermissionDenied => ResponseError::GroupAuthorizationFailed,
         ErrorCode::GroupInUse => ResponseError::NonEmptyGroup,
         ErrorCode::InvalidArgument | ErrorCode::InvalidTopicName => ResponseError::InvalidRequest,
         _ => super::groups::not_here(&error),
@@ -37,10 +38,10 @@ pub fn change(queue: &str) -> ConfigureQueueRequest {
 /// if there is none.
 async fn ask(broker: &Broker, request: Request, creates: bool) -> Result<Answer, KafkaError> {
     let queue = request.queue().to_owned();
-    let mut answer = broker.queues.ask_here(request.clone()).await.map_err(refusal)?;
+    let mut answer = broker.queues.ask_for(&broker.caller, request.clone()).await.map_err(refusal)?;
     if creates && answer == Err(GroupError::UnknownGroup) {
         broker.queues.apply(&broker.caller, change(&queue)).await.map_err(refusal)?;
-        answer = broker.queues.ask_here(request).await.map_err(refusal)?;
+        answer = broker.queues.ask_for(&broker.caller, request).await.map_err(refusal)?;
     }
     answer.map_err(|error| (super::groups::number(&error).code(), error.to_string()))
 }

@@ -51,6 +51,9 @@ struct Permissions {
     /// Permission to use these consumer groups, in addition to USER and USER.*; can be repeated
     #[arg(long, value_name = "PATTERN")]
     group: Vec<String>,
+    /// Permission to use, alter and delete these groups and queues; can be repeated
+    #[arg(long, value_name = "PATTERN")]
+    group_admin: Vec<String>,
     /// Permission to use these transactional ids, in addition to USER and USER.*; can be repeated
     #[arg(long, value_name = "PATTERN")]
     transactional_id: Vec<String>,
@@ -146,6 +149,7 @@ impl Permissions {
         grants.extend(self.write.iter().map(|pattern| grant(Operation::Write, Resource::Topic, pattern)));
         grants.extend(self.admin.iter().map(|pattern| grant(Operation::All, Resource::Topic, pattern)));
         grants.extend(self.group.iter().map(|pattern| grant(Operation::Read, Resource::Group, pattern)));
+        grants.extend(self.group_admin.iter().map(|pattern| grant(Operation::All, Resource::Group, pattern)));
         let ids = self.transactional_id.iter();
         grants.extend(ids.map(|pattern| grant(Operation::Write, Resource::TransactionalId, pattern)));
         grants
@@ -156,7 +160,9 @@ impl GrantArgs {
     fn grants(&self) -> anyhow::Result<Vec<Grant>> {
         let grants = Some(self.permissions.grants(&self.user)).filter(|grants| !grants.is_empty());
         grants.ok_or_else(|| {
-            ExitError::usage("specify a permission: --read, --write, --admin, --group, --transactional-id or --role")
+            ExitError::usage(
+                "specify a permission: --read, --write, --admin, --group, --group-admin, --transactional-id or --role",
+            )
         })
     }
 }

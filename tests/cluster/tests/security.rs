@@ -2,6 +2,7 @@
 
 mod certificates;
 mod closing;
+mod doors;
 mod foreign_names;
 mod names;
 mod oidc;

@@ -2,10 +2,11 @@
 
 use super::{QueueApi, dead_letters, unknown_queue};
 use crate::api::groups::finding::catalogue_for;
-use crate::api::groups::{forwarded, refusal, unexpected};
+use crate::api::groups::{Named, forwarded, refusal, unexpected};
 use crate::api::lookup;
 use crate::auth::{Caller, Operation, Permission};
 use crate::base::errors::{invalid_argument, shutting_down};
+use crate::cluster::audit;
 use crate::cluster::queues::{definition, survey};
 use crate::state::groups::log_of;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
@@ -19,6 +20,7 @@ use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{self, ConfigureQueueRequest, QueueDefinition, QueueMode};
 use dlog_replication::Catalogue;
 use prost::Message as _;
+use std::mem::discriminant;
 use std::time::Duration;
 
 /// How long partitions may be without a leader, as those of a topic that was just created.
@@ -34,39 +36,64 @@ impl QueueApi {
         caller: &Caller,
         request: ConfigureQueueRequest,
     ) -> Result<QueueDefinition, ErrorDetail> {
-        self.groups.check(caller, Operation::Read, &request.queue, &request.topics)?;
+        // As in Kafka, settings can be changed without the permission to work.
+        let alters = Permission::group(Operation::AlterConfigs, &request.queue);
+        let is_alteration = request.topics.is_empty() && caller.has(alters);
+        let operation = if is_alteration { Operation::AlterConfigs } else { Operation::Read };
+        self.groups.check(caller, operation, &request.queue, &request.topics)?;
         let mut definition = self.apply(caller, request).await?;
         definition.topics.retain(|topic| caller.sees_topic(topic));
         Ok(definition)
     }
 
-    /// As [`QueueApi::configure`], for a caller whose permissions on the queue and its topics are
-    /// checked.
+    /// As [`QueueApi::configure`], for a caller who may use the queue and read the request's topics. What else it
+    /// needs depends on the change.
     ///
     /// # Errors
-    /// `invalid_argument`, `unknown_topic`, `unknown_group`, `group_in_use`, `unsupported`;
-    /// `permission_denied` for the dead-letter topic; and those of the coordinator and the
-    /// partitions' leaders.
+    /// `invalid_argument`, `unknown_topic`, `unknown_group`, `group_in_use`, `unsupported`,
+    /// `permission_denied`, and those of the coordinator and the partitions' leaders.
     pub async fn apply(
         &self,
         caller: &Caller,
         mut request: ConfigureQueueRequest,
     ) -> Result<QueueDefinition, ErrorDetail> {
-        if let Some(topic) =
-            request.settings.get(DEAD_LETTER).map(|topic| topic.trim()).filter(|topic| !topic.is_empty())
-        {
-            caller.may(Permission::topic(Operation::Write, topic))?;
-        }
-        if self.groups.passes_on() {
-            request.by_admin = caller.fingerprint().is_some();
-            request.user = caller.name().to_owned();
-        }
         check_topics(request.topics.len()).map_err(invalid_argument)?;
         let mode = QueueMode::try_from(request.mode).map_err(|_| invalid_argument("the mode is unknown"))?;
-        match mode {
-            QueueMode::Alter => self.check_may_exist(&request.queue).await?,
-            _ => self.check_usable(&request.queue).await?,
+        self.check_usable(&request.queue).await?;
+        if !self.groups.passes_on() {
+            return self.carry_out(request).await;
         }
+        if let Some(name) = request.defaults.iter().find(|name| !settings::is_known(name)) {
+            return Err(invalid_argument(format!("a queue has no setting {name:.80}")));
+        }
+        settings::Settings::parse(&request.settings).map_err(invalid_argument)?;
+        request.by_admin = caller.fingerprint().is_some();
+        request.user = caller.name().to_owned();
+        let mut named = self.groups.named(&request.queue).await?;
+        loop {
+            let (allowed, what) = match (&named, mode) {
+                (Named::Queue(_), QueueMode::Create) => return Err(refusal(&GroupError::QueueExists)),
+                (Named::Queue(known), _) => self.groups.allow_change(caller, request.clone(), known)?,
+                (Named::Nothing, QueueMode::Alter) => return Err(unknown_queue(&request.queue)),
+                (Named::Group, QueueMode::Alter) => return Err(refusal(&GroupError::NotAQueue)),
+                (named, _) => self.groups.allow_creation(caller, request.clone(), matches!(named, Named::Group))?,
+            };
+            let what = what.filter(|_| !request.dry_run);
+            let error = match audit::record(self.context(), caller, what, self.carry_out(allowed), |_| true).await {
+                Err(error) if matches!(error.code, ErrorCode::UnknownGroup | ErrorCode::GroupInUse) => error,
+                result => return result,
+            };
+            // Somebody may have created or deleted it meanwhile.
+            let before = std::mem::replace(&mut named, self.groups.named(&request.queue).await?);
+            if discriminant(&before) == discriminant(&named) {
+                return Err(error);
+            }
+        }
+    }
+
+    /// Makes a change that its caller may make.
+    async fn carry_out(&self, request: ConfigureQueueRequest) -> Result<QueueDefinition, ErrorDetail> {
+        let mode = request.mode();
         if let Some(node) = self.groups.other_node(&request.queue).await? {
             let peers = &self.context().peers;
             return forwarded(peers.queues(node)?.configure(peers.request(request)).await);
@@ -94,9 +121,6 @@ impl QueueApi {
             (Err(error), QueueMode::Alter) => return Err(refusal(&error)),
             (Err(_), _) => None,
         };
-        if let Some(name) = request.defaults.iter().find(|name| !settings::is_known(name)) {
-            return Err(invalid_argument(format!("a queue has no setting {name:.80}")));
-        }
         let safe = settings::SAFE.iter().filter(|_| known.is_none() && !request.kafka_defaults);
         let safe = safe.map(|(name, value)| ((*name).to_owned(), Some((*value).to_owned())));
         let defaults = request.defaults.iter().map(|name| (name.clone(), None));
