@@ -10,11 +10,12 @@ mod properties;
 mod settings;
 mod share_groups;
 
-pub use access::{Access, Acl, Quota};
+pub use access::{Access, Acl, Quota, UNUSED_NAME};
 pub use cluster::{Bounds, Kafka, Metadata, Origin, Route, Setting, Topic};
 pub use fetcher::{Fetched, Fetcher};
-pub use groups::Group;
+pub use groups::{Group, Progress};
 pub use settings::Settings;
+pub use share_groups::{ShareGroup, ShareStart};
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;

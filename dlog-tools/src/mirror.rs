@@ -10,6 +10,7 @@
 pub mod check;
 pub mod facts;
 pub mod follow;
+mod hidden;
 mod history;
 pub mod once;
 mod partition;
@@ -20,6 +21,7 @@ mod reader;
 mod retries;
 pub mod selection;
 pub mod settings;
+mod share_starts;
 mod steps;
 pub mod survey;
 pub mod verdict;

@@ -22,6 +22,7 @@ from long_mirror import consume, finish
 from relay import Relay
 
 PROTOCOLS = "listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,FAR:PLAINTEXT,SSL:SSL"
+AUTHORIZER = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 
 
 class Sources(unittest.TestCase):
@@ -150,8 +151,7 @@ class Sources(unittest.TestCase):
         self.assertEqual(differences, [{"partition": 0, "offset": 1, "why": "missing"}])
 
     def test_check_translates_acls_and_quotas_and_no_hidden_group_is_left_behind(self):
-        authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"
-        self.start(authorizer, "allow.everyone.if.no.acl.found=true")
+        self.start(AUTHORIZER, "allow.everyone.if.no.acl.found=true")
         self.create("t")
         self.write("t", 0, 1)
         self.flush()
@@ -168,7 +168,8 @@ class Sources(unittest.TestCase):
             lambda: len(self.mirror("check", code=10)["commands"]) == 3, "the broker has the ACLs and the quota"
         )
         report = self.mirror("check", code=10)
-        self.assertEqual({it["code"] for it in report["findings"]}, {"acl_deny", "acl_restricted", "group_failed"})
+        wanted = {"acl_deny", "acl_restricted", "acl_default", "group_failed", "topics_hidden"}
+        self.assertEqual({it["code"] for it in report["findings"]}, wanted)
         wanted = ["user", "create", "Order Service", "--no-token", "--group", "billing", "--read", "orders*"]
         self.assertEqual(shlex.split(report["commands"][0])[1:], wanted)
         self.assertEqual(report["commands"][1], "dlog user quota 'Order Service' --produce 1000000")
@@ -176,6 +177,74 @@ class Sources(unittest.TestCase):
         self.mirror("run", "--once", code=10)
         for flags in ((), ("--group", "billing")):
             self.assertIn("group billing is not copied", self.mirror("promote", *flags, code=11)["said"])
+
+    def test_no_topic_that_an_acl_hides_is_left_behind(self):
+        self.start(AUTHORIZER, "allow.everyone.if.no.acl.found=true", "super.users=User:root")
+        for topic in ("clicks", "payments", "hr.salaries"):
+            self.create(topic)
+        guards = [("TOPIC", "payments", "LITERAL"), ("TOPIC", "hr.", "PREFIXED")]
+        finish(self.admin.create_acls([AclBinding(*guard, "User:pay", "*", "ALL", "ALLOW") for guard in guards]))
+        nodes.until(lambda: "hr.*, payments" in self.mirror("check", code=10)["said"], "the broker has the ACLs")
+        codes = {it["code"]: it["severity"] for it in self.mirror("check", code=10)["findings"]}
+        self.assertEqual(codes, {"topics_hidden": "obstacle", "acl_default": "obstacle", "super_users": "warning"})
+        self.mirror("run", "--once")
+        self.assertIn("--exclude", self.mirror("promote", code=11)["said"])
+        others = "--exclude", "payments", "--exclude", "hr.*"
+        self.mirror("promote", *others)
+        self.mirror("status", "--promoted", code=10)
+        self.mirror("status", "--promoted", *others)
+
+        # Now the login can't read the ACLs either.
+        closed = AclBinding("BROKER", "kafka-cluster", "LITERAL", "User:ANONYMOUS", "*", "DESCRIBE", "DENY")
+        brokers = AclBinding("BROKER", "kafka-cluster", "LITERAL", "User:ANONYMOUS", "*", "ALL", "ALLOW")
+        finish(self.admin.create_acls([brokers, closed]))
+        nodes.until(lambda: "access_unknown" in str(self.mirror("check", code=10)), "the broker has the ACLs")
+        findings = self.mirror("status", "--promoted", *others, code=10)["findings"]
+        self.assertEqual({it["code"] for it in findings}, {"topics_hidden", "groups_hidden"})
+        self.mirror("status", "--promoted", "--topic", "clicks", "--no-groups", *others)
+
+    def work(self, group, topic, count, then=lambda: None):
+        """Joins a share group, calls `then`, accepts so many jobs, and leaves."""
+        worker = confluent_kafka.ShareConsumer({"bootstrap.servers": self.old, "group.id": group})
+        worker.subscribe([topic])
+        jobs = []
+        began = time.monotonic()
+        # No request shows when the broker has found the partitions' ends.
+        while time.monotonic() < began + 12:
+            jobs.extend(worker.poll(0.2))
+        then()
+        nodes.until(lambda: jobs.extend(worker.poll(0.2)) or len(jobs) >= count, f"{group} gets its jobs", pause=0)
+        worker.commit_sync()
+        worker.close()
+        self.assertEqual(len(jobs), count)
+
+    def test_share_groups_go_on_where_they_stopped(self):
+        self.start("group.share.record.lock.duration.ms=60000", "group.share.delivery.count.limit=10")
+        for topic in ("joined", "drained", "waiting"):
+            self.create(topic, 3)
+        for partition in range(3):
+            self.write("joined", partition, *[1] * 20)
+            self.write("drained", partition, *[100] * 3000)
+        self.flush()
+        for group in ("drained", "waiting"):
+            real_kafka.set_for_group(self.old, group, "share.auto.offset.reset", "earliest")
+        with ThreadPoolExecutor(3) as pool:
+            works = [
+                pool.submit(self.work, "joined", "joined", 2, lambda: (self.write("joined", 0, 1, 1), self.flush())),
+                pool.submit(self.work, "drained", "drained", 9000),
+                pool.submit(self.work, "waiting", "waiting", 0),
+            ]
+            [work.result() for work in works]
+        self.write("waiting", 1, *[1] * 5)
+        self.flush()
+        self.mirror("run", "--once")
+        findings = self.mirror("promote")["findings"]
+        self.assertEqual([(it["code"], it["group"]) for it in findings], [("queue_unstarted", "joined")])
+        self.mirror("status", "--promoted")
+        for group, ready in ("joined", 0), ("drained", 0), ("waiting", 5):
+            found = json.loads(nodes.dlog(self.new, "queue", "describe", group, "-o", "json"))
+            copied = found["topics"], found["ready"], found["settings"]["lock_ms"], found["settings"]["deliveries"]
+            self.assertEqual(copied, ([group], ready, 60000, 10))
 
     def test_a_certificate_of_version_1_is_named(self):
         def openssl(line):

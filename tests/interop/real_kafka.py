@@ -56,6 +56,11 @@ def set_quota(address, kind, name, **rates):
     assert ask(address, 49, 0, body)[8:10] == b"\0\0"
 
 
+def set_for_group(address: str, group: str, key: str, value: str) -> None:
+    body = struct.pack(">ib", 1, 32) + text(group) + struct.pack(">i", 1) + text(key) + b"\0" + text(value) + b"\0"
+    assert ask(address, 44, 0, body)[8:10] == b"\0\0"
+
+
 def commit(address, group, topic, partition, offset):
     """For a single broker. The group may have the empty name."""
     ask(address, 10, 0, text(group))

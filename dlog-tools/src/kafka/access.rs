@@ -14,10 +14,14 @@ use std::fmt;
 const ANY: i8 = 1;
 const ALLOW: i8 = 3;
 const PREFIXED: i8 = 4;
+/// The most names in one request.
+const PROBES_MAX: usize = 500;
 /// The end of a name that no ACL names by itself.
-const UNUSED_NAME: &str = "dlog-mirror-probe";
+pub const UNUSED_NAME: &str = "dlog-mirror-probe";
 
 pub struct Access {
+    /// Whether the cluster checks permissions, or may.
+    pub has_authorizer: bool,
     pub acls: Result<Vec<Acl>, Error>,
     pub quotas: Result<Vec<Quota>, Error>,
     /// Those with a SCRAM password.
@@ -82,11 +86,15 @@ impl Kafka {
         let has_none = |error: &Error| matches!((&acls, error), (Ok(None), Error::Denied { .. }));
         let users =
             self.users(metadata).await.or_else(|error| if has_none(&error) { Ok(Vec::new()) } else { Err(error) });
-        Access { acls: acls.map(Option::unwrap_or_default), quotas: self.quotas(metadata).await, users }
+        let has_authorizer = !matches!(acls, Ok(None));
+        Access { has_authorizer, acls: acls.map(Option::unwrap_or_default), quotas: self.quotas(metadata).await, users }
     }
 
     /// `None` if the cluster has no authorizer.
-    async fn acls(&self, metadata: &Metadata) -> Result<Option<Vec<Acl>>, Error> {
+    ///
+    /// # Errors
+    /// If the broker doesn't answer, or the login may not describe the cluster.
+    pub async fn acls(&self, metadata: &Metadata) -> Result<Option<Vec<Acl>>, Error> {
         let request = DescribeAclsRequest::default().with_resource_type_filter(ANY).with_pattern_type_filter(ANY);
         let request = request.with_operation(ANY).with_permission_type(ANY);
         let request = request.with_resource_name_filter(None).with_principal_filter(None).with_host_filter(None);
@@ -137,25 +145,32 @@ impl Kafka {
         Ok(all)
     }
 
-    /// Whether the login may describe any topic with this prefix. Lists leave out the others in silence.
+    /// Those of these topics that the login may not describe, whether they exist or not. Lists leave them out in
+    /// silence.
     ///
     /// # Errors
     /// If the broker doesn't answer.
-    pub async fn sees_all_topics(&self, metadata: &Metadata, prefix: &str) -> Result<bool, Error> {
-        let topic = MetadataRequestTopic::default().with_name(Some(text(&format!("{prefix}{UNUSED_NAME}"))));
-        let request = MetadataRequest::default().with_topics(Some(vec![topic])).with_allow_auto_topic_creation(false);
-        let answer = self.link(&metadata.answered_by).ask(7..=12, &request).await?;
-        Ok(answer.topics.iter().all(|topic| topic.error_code != TopicAuthorizationFailed.code()))
+    pub async fn refused_topics(&self, metadata: &Metadata, names: &[String]) -> Result<Vec<String>, Error> {
+        let mut refused = Vec::new();
+        for some in names.chunks(PROBES_MAX) {
+            let topics = some.iter().map(|name| MetadataRequestTopic::default().with_name(Some(text(name))));
+            let request = MetadataRequest::default().with_topics(Some(topics.collect()));
+            let request = request.with_allow_auto_topic_creation(false);
+            let answer = self.link(&metadata.answered_by).ask(7..=12, &request).await?;
+            let topics = answer.topics.into_iter().filter(|topic| topic.error_code == TopicAuthorizationFailed.code());
+            refused.extend(topics.map(|topic| topic.name.unwrap_or_default().to_string()));
+        }
+        refused.sort_unstable();
+        Ok(refused)
     }
 
-    /// The same for groups. Who may describe the cluster gets the names of all.
+    /// Whether the login may describe a group, whether that exists or not.
     ///
     /// # Errors
     /// If the broker doesn't answer.
-    pub async fn sees_all_groups(&self, metadata: &Metadata, prefix: &str) -> Result<bool, Error> {
-        let request = FindCoordinatorRequest::default().with_key(text(&format!("{prefix}{UNUSED_NAME}")));
+    pub async fn sees_group(&self, metadata: &Metadata, name: &str) -> Result<bool, Error> {
+        let request = FindCoordinatorRequest::default().with_key(text(name));
         let answer = self.link(&metadata.answered_by).ask(0..=3, &request).await?;
-        Ok(answer.error_code != GroupAuthorizationFailed.code()
-            || self.acls(metadata).await.is_ok_and(|acls| acls.is_some()))
+        Ok(answer.error_code != GroupAuthorizationFailed.code())
     }
 }

@@ -189,11 +189,11 @@ impl Kafka {
         Ok(found)
     }
 
-    /// The settings of the first broker that have a value.
+    /// The settings of the first broker. Those that are set to a secret or by a plug-in have no value.
     ///
     /// # Errors
     /// If it doesn't answer, or the login may not see them.
-    pub async fn broker_settings(&self, metadata: &Metadata) -> Result<BTreeMap<String, String>, Error> {
+    pub async fn broker_settings(&self, metadata: &Metadata) -> Result<BTreeMap<String, Option<String>>, Error> {
         let resource =
             DescribeConfigsResource::default().with_resource_type(BROKER_RESOURCE).with_configuration_keys(None);
         let resource = resource.with_resource_name(text(&metadata.first_id.to_string()));
@@ -202,7 +202,8 @@ impl Kafka {
         let answer = self.link(broker).ask(1..=4, &request).await?.results.pop();
         let answer = answer.ok_or_else(|| Error::Transient("the source's answer lacks the broker".into()))?;
         check("DescribeConfigs", answer.error_code)?;
-        Ok(answer.configs.into_iter().filter_map(|it| Some((it.name.to_string(), it.value?.to_string()))).collect())
+        let set = answer.configs.into_iter().filter(|it| it.value.is_some() || it.config_source != BUILT_IN);
+        Ok(set.map(|it| (it.name.to_string(), it.value.map(|value| value.to_string()))).collect())
     }
 
     /// The bounds of one partition. Callers that wait together share their requests.

@@ -1,7 +1,7 @@
 //! The consumer groups of a Kafka cluster, and their committed offsets.
 
 use super::connection::Link;
-use super::{Error, Kafka, Metadata, address, check, share_groups, text};
+use super::{Error, Kafka, Metadata, ShareGroup, address, check, share_groups, text};
 use dlog_client::v1::GroupPosition;
 use futures_util::future::join_all;
 use kafka_protocol::ResponseError::{GroupIdNotFound, NotCoordinator};
@@ -15,13 +15,19 @@ use std::collections::{BTreeMap, BTreeSet};
 const GROUPS_MAX: usize = 250;
 /// The first version of OffsetFetch that takes many groups, from Kafka 3.0.
 const MANY_GROUPS_SINCE: i16 = 8;
+/// The first one that waits for transactions.
+const STABLE_SINCE: i16 = 7;
 
 pub struct Group {
     pub has_members: bool,
-    /// For a share group, its start offsets.
-    pub positions: Result<Vec<GroupPosition>, Error>,
-    /// The settings of a share group.
-    pub queue: Option<BTreeMap<String, String>>,
+    /// Whether its members use `group.protocol=streams`.
+    pub is_streams: bool,
+    pub progress: Result<Progress, Error>,
+}
+
+pub enum Progress {
+    Committed(Vec<GroupPosition>),
+    Shared(ShareGroup),
 }
 
 /// A group's error code, and its offsets with theirs.
@@ -64,7 +70,7 @@ impl Kafka {
         for listed in join_all(metadata.brokers.iter().map(|broker| self.groups_at(broker, &is_wanted, stable))).await {
             // A group may come twice while its coordinator moves.
             for (name, group) in listed.map_err(|error| failures.push(error)).unwrap_or_default() {
-                if groups.get(&name).is_none_or(|known| known.positions.is_err()) {
+                if groups.get(&name).is_none_or(|known| known.progress.is_err()) {
                     groups.insert(name, group);
                 }
             }
@@ -72,7 +78,8 @@ impl Kafka {
         for name in named {
             if !groups.contains_key(*name) {
                 let positions = self.at_coordinator(&self.link(&metadata.answered_by), name, stable).await;
-                groups.insert((*name).to_owned(), Group { has_members: false, positions, queue: None });
+                let progress = positions.map(Progress::Committed);
+                groups.insert((*name).to_owned(), Group { has_members: false, is_streams: false, progress });
             }
         }
         (groups, failures)
@@ -95,19 +102,17 @@ impl Kafka {
             let busy = with_members(&link, some).await?;
             for one in some {
                 let name = one.group_id.to_string();
-                let mut queue = None;
-                let positions = match fetched.remove(&name) {
-                    _ if one.protocol_type.as_str() == "share" => match share_groups::settings(&link, &name).await {
-                        Ok(settings) => {
-                            queue = Some(settings);
-                            share_groups::starts(&link, &name).await
-                        }
-                        Err(error) => Err(error),
-                    },
-                    Some(fetched) if !fetched.codes.contains(&NotCoordinator.code()) => fetched.result(),
-                    _ => self.at_coordinator(&link, &name, stable).await,
+                let progress = match fetched.remove(&name) {
+                    _ if one.protocol_type.as_str() == "share" => {
+                        share_groups::describe(&link, &name).await.map(Progress::Shared)
+                    }
+                    Some(fetched) if !fetched.codes.contains(&NotCoordinator.code()) => {
+                        fetched.result().map(Progress::Committed)
+                    }
+                    _ => self.at_coordinator(&link, &name, stable).await.map(Progress::Committed),
                 };
-                groups.push((name.clone(), Group { has_members: busy.contains(&name), positions, queue }));
+                let is_streams = one.protocol_type.as_str() == "streams";
+                groups.push((name.clone(), Group { has_members: busy.contains(&name), is_streams, progress }));
             }
         }
         Ok(groups)
@@ -123,7 +128,8 @@ impl Kafka {
 
 async fn fetch(link: &Link, names: &[&str], stable: bool) -> Result<BTreeMap<String, Fetched>, Error> {
     let mut all = BTreeMap::new();
-    if link.newest::<OffsetFetchRequest>().await? >= Some(MANY_GROUPS_SINCE) {
+    let newest = link.newest::<OffsetFetchRequest>().await?;
+    if newest >= Some(MANY_GROUPS_SINCE) {
         let group = |name: &&str| OffsetFetchRequestGroup::default().with_group_id(text(name)).with_topics(None);
         let request =
             OffsetFetchRequest::default().with_groups(names.iter().map(group).collect()).with_require_stable(stable);
@@ -142,9 +148,9 @@ async fn fetch(link: &Link, names: &[&str], stable: bool) -> Result<BTreeMap<Str
         }
         return Ok(all);
     }
-    let requests = Vec::from_iter(
-        names.iter().map(|name| OffsetFetchRequest::default().with_group_id(text(name)).with_topics(None)),
-    );
+    let request = OffsetFetchRequest::default().with_topics(None);
+    let request = request.with_require_stable(stable && newest >= Some(STABLE_SINCE));
+    let requests = Vec::from_iter(names.iter().map(|name| request.clone().with_group_id(text(name))));
     for (name, answer) in names.iter().zip(link.ask_all(2..=7, &requests).await?) {
         let mut fetched = Fetched { codes: vec![answer.error_code], ..Fetched::default() };
         for (topic, it) in answer.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it))) {

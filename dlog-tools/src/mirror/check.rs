@@ -4,10 +4,10 @@ mod access;
 mod defaults;
 
 use super::facts::{Facts, Topic};
-use super::plan::{Options, plan};
+use super::plan::{Options, differences, plan};
 use super::retries::retry;
 use super::verdict::{Finding, Severity, list};
-use super::{settings, survey, together};
+use super::{hidden, settings, survey, together};
 use crate::kafka::{Fetcher, Kafka, Metadata};
 use dlog_core::limits::BATCH_BYTES_MAX;
 use dlog_core::text::flag;
@@ -35,8 +35,8 @@ pub async fn run(source: &Kafka, options: &Options) -> anyhow::Result<Checked> {
         let mut facts = Facts::default();
         survey::add_source(&mut facts, source, &metadata, selection).await?;
         survey::read_bounds(&mut facts, source, &metadata).await;
-        facts.groups = survey::source_groups(source, &metadata, selection, false).await;
-        survey::find_hidden(&mut facts, source, &metadata, selection).await?;
+        facts.groups = survey::source_groups(&facts, source, &metadata, selection, false).await;
+        hidden::find(&mut facts, source, &metadata, selection).await?;
         anyhow::Ok((facts, metadata))
     };
     let (mut facts, metadata) = retry(source.timeout(), read).await?;
@@ -50,8 +50,9 @@ pub async fn run(source: &Kafka, options: &Options) -> anyhow::Result<Checked> {
     // The plan for an empty dlog knows what a mirror would refuse or leave out.
     let mut findings = plan(&facts, options).verdict.findings;
     findings.retain(|finding| finding.severity != Severity::Lag);
-    for finding in findings.iter_mut().filter(|finding| ["topics_passed_over", "topics_hidden"].contains(&finding.code))
-    {
+    findings.extend(facts.groups.all.iter().flat_map(differences));
+    let obstacles = ["topics_passed_over", "topics_hidden", "group_protocol"];
+    for finding in findings.iter_mut().filter(|finding| obstacles.contains(&finding.code)) {
         finding.severity = Severity::Obstacle;
     }
     findings.extend(facts.topics.iter().flat_map(|topic| of_settings(topic, options)));
@@ -59,12 +60,19 @@ pub async fn run(source: &Kafka, options: &Options) -> anyhow::Result<Checked> {
     let mut unread = together(facts.topics.iter().map(|topic| read_first(source, &fetcher, &metadata, topic))).await;
     unread.sort_by_key(|finding| finding.as_ref().map(|finding| finding.topic.clone()));
     findings.extend(unread.into_iter().flatten());
-    let (mut commands, of_access) = access::translate(&source.access(&metadata).await);
+    let access = source.access(&metadata).await;
+    let (mut commands, of_access) = access::translate(&access);
     findings.extend(of_access);
     match source.broker_settings(&metadata).await {
-        Ok(settings) => commands.extend(defaults::command(&settings)),
+        Ok(settings) => {
+            if access.has_authorizer {
+                findings.extend(access::of_authorizer(&settings, facts.hidden.by_default));
+            }
+            let known = settings.into_iter().filter_map(|(key, value)| Some((key, value?)));
+            commands.extend(defaults::command(&known.collect()));
+        }
         Err(error) => {
-            let detail = format!("the source's defaults for new topics are unknown: {error}");
+            let detail = format!("the source's defaults for new topics, and its super.users, are unknown: {error}");
             let next = "set them with `dlog cluster defaults`; otherwise new topics keep their records forever";
             findings.push(Finding::new("defaults_unknown", Severity::Warning, detail, next));
         }

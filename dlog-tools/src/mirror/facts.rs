@@ -26,9 +26,19 @@ pub struct Facts {
     pub passed_over: Vec<String>,
     /// Whether the source has the topic of a schema registry, and that isn't selected.
     pub leaves_out_schemas: bool,
-    /// Whether the source's login may fail to see topics that are selected.
-    pub hides_topics: bool,
+    pub hidden: HiddenTopics,
     pub groups: Groups,
+}
+
+/// Why the source's login may fail to see topics that are selected.
+#[derive(Clone, Debug, Default)]
+pub struct HiddenTopics {
+    /// It sees only what it was granted.
+    pub by_default: bool,
+    /// The names and patterns in ACLs that it may not see, although it sees other topics without a grant.
+    pub named: Vec<String>,
+    /// There may be such names, but it can't read the ACLs.
+    pub is_unproven: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -135,12 +145,23 @@ pub struct Group {
     pub has_members_at_source: bool,
     /// Whether the source withholds its offsets until a transaction ends.
     pub has_open_transaction: bool,
+    /// Whether its members use `group.protocol=streams`.
+    pub is_streams: bool,
     pub source: Known<Vec<GroupPosition>>,
-    /// The source's settings, if it is a share group.
-    pub queue: Option<Config>,
+    /// Only a share group has this.
+    pub queue: Option<SourceQueue>,
     pub copy: Known<GroupCopy>,
     /// Why the last commit has failed.
     pub failure: Option<String>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct SourceQueue {
+    pub settings: Config,
+    /// The most finished jobs after its starts. A copy doesn't know them.
+    pub redelivered: u64,
+    /// The partitions with records in which only the group's setting says where it begins.
+    pub unstarted: Vec<String>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -190,6 +211,11 @@ impl State {
 impl Facts {
     pub fn topic(&self, name: &str) -> Option<&Topic> {
         self.topics.binary_search_by_key(&name, |topic| &topic.name).ok().map(|at| &self.topics[at])
+    }
+
+    pub fn has_dlog_as_source(&self) -> bool {
+        let mut settings = self.topics.iter().filter_map(|topic| topic.source.as_ref()?.settings.as_ref().ok());
+        settings.next().is_some_and(|settings| super::settings::is_of_dlog(settings))
     }
 
     /// How a topic's two sides are related, and why it can't be copied if so. `None` if dlog's topic

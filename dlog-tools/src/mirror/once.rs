@@ -84,7 +84,7 @@ impl Mirror {
         let attempt = async || {
             let mut facts = self.survey(&Facts::default()).await?;
             let metadata = self.source.metadata(since).await?;
-            survey::find_hidden(&mut facts, &self.source, &metadata, &self.options.selection).await?;
+            super::hidden::find(&mut facts, &self.source, &metadata, &self.options.selection).await?;
             anyhow::Ok((facts, metadata))
         };
         let (facts, metadata) = retry(self.timeout, attempt).await?;

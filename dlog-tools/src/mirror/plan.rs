@@ -10,6 +10,7 @@ mod records;
 mod tests;
 mod topics;
 
+pub use groups::differences;
 pub use records::may_lack_tombstones;
 
 use super::facts::{Config, Facts, State};
@@ -129,7 +130,18 @@ fn passed_over(facts: &Facts, options: &Options, plan: &mut Plan) {
         let detail = "the topic _schemas isn't selected, and without it no Avro or Protobuf can be decoded".to_owned();
         plan.find(Finding::new("schemas_left_out", Severity::Warning, detail, "copy it with --topic _schemas"));
     }
-    if facts.hides_topics {
+    if !facts.hidden.named.is_empty() {
+        let names = list(&facts.hidden.named);
+        let detail = format!("the source's login may not see these topics, which its ACLs name: {names}");
+        let next = "give it Read and DescribeConfigs on them, or leave them out with --exclude";
+        plan.find(Finding::new("topics_hidden", Severity::Obstacle, detail, next));
+    }
+    if facts.hidden.is_unproven {
+        let detail = "the source's login may not read the ACLs, so it is unknown which topics they hide".to_owned();
+        let next = "give it Describe on the cluster, or name each topic with --topic";
+        plan.find(Finding::new("topics_hidden", Severity::Obstacle, detail, next));
+    }
+    if facts.hidden.by_default {
         let detail = "the source's login may not see every topic".to_owned();
         let next = "give it Describe on all topics, or name those that you need with --topic";
         plan.find(Finding::new("topics_hidden", Severity::Warning, detail, next));
@@ -140,7 +152,7 @@ fn passed_over(facts: &Facts, options: &Options, plan: &mut Plan) {
     }
     for pattern in &facts.groups.hidden {
         let detail = format!("the source's login may not see every group that matches {pattern}");
-        let next = "give it Describe on those groups, name each with --group, or give --no-groups";
+        let next = "give it Describe on the cluster, name each with --group, or give --no-groups";
         plan.find(Finding::new("groups_hidden", Severity::Obstacle, detail, next));
     }
     for pattern in &facts.groups.unmatched {

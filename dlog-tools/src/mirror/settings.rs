@@ -36,7 +36,7 @@ pub fn keys() -> Vec<&'static str> {
     [&RETENTION[..], &TIERING, &OTHERS, &[FLUSH]].concat()
 }
 
-fn is_of_dlog(settings: &[SourceSetting]) -> bool {
+pub fn is_of_dlog(settings: &[SourceSetting]) -> bool {
     settings.iter().any(|it| it.name == FLUSH && it.value == "1" && it.origin == Origin::Default)
 }
 

@@ -5,11 +5,11 @@ use super::plan::Purpose;
 use super::reader::{Reader, digests};
 use super::selection::Selection;
 use super::settings::{self, parsed};
-use super::{Mirror, together};
-use crate::kafka::{self, Kafka, Metadata};
+use super::{Mirror, share_starts, together};
+use crate::kafka::{self, Kafka, Metadata, Progress};
 use crate::schemas;
 use anyhow::Context;
-use dlog_client::v1::{CopyDescription, MetadataRequest, TopicDescription};
+use dlog_client::v1::{CopyDescription, GroupPosition, MetadataRequest, TopicDescription};
 use dlog_client::{Client, ErrorCode, OffsetsQuery, TimestampMs};
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::Instant;
@@ -102,8 +102,9 @@ pub(super) async fn read_bounds(facts: &mut Facts, source: &Kafka, metadata: &Me
     }
 }
 
-/// The source's side of the selected groups. dlog's side is left empty.
+/// The source's side of the selected groups. dlog's side is left empty. `facts` have the source's bounds.
 pub(super) async fn source_groups(
+    facts: &Facts,
     source: &Kafka,
     metadata: &Metadata,
     selection: &Selection,
@@ -115,18 +116,11 @@ pub(super) async fn source_groups(
     let named = selection.groups.iter().filter(|it| it.prefix().is_none()).map(|it| it.as_str());
     let named = Vec::from_iter(named.filter(|name| selection.has_group(name)));
     let (found, failures) = source.groups(metadata, |name| selection.has_group(name), &named, is_final).await;
-    let errors = failures.iter().chain(found.values().filter_map(|group| group.positions.as_ref().err()));
+    let errors = failures.iter().chain(found.values().filter_map(|group| group.progress.as_ref().err()));
     let may_pass = errors.into_iter().any(|error| !error.is_permanent());
-    let mut all = Vec::from_iter(found.into_iter().map(|(name, group)| Group {
-        name,
-        has_members_at_source: group.has_members,
-        has_open_transaction: group.positions.as_ref().is_err_and(kafka::Error::is_unstable_commit),
-        source: group.positions.map_err(|error| error.to_string()),
-        queue: group.queue,
-        copy: Ok(GroupCopy::default()),
-        failure: None,
-    }));
-    all.retain(|group| !group.source.as_ref().is_ok_and(Vec::is_empty));
+    let mut all = Vec::from_iter(found.into_iter().map(|(name, group)| group_of(facts, name, group)));
+    // A share group without starts still has its settings.
+    all.retain(|group| group.queue.is_some() || !group.source.as_ref().is_ok_and(Vec::is_empty));
     let unmatched = selection.groups.iter().filter(|pattern| !all.iter().any(|group| pattern.matches(&group.name)));
     let unmatched = unmatched.filter(|_| failures.is_empty()).map(|pattern| pattern.as_str().to_owned()).collect();
     Groups {
@@ -138,26 +132,18 @@ pub(super) async fn source_groups(
     }
 }
 
-/// Finds out whether the source's login may be blind to selected topics or groups.
-pub(super) async fn find_hidden(
-    facts: &mut Facts,
-    source: &Kafka,
-    metadata: &Metadata,
-    selection: &Selection,
-) -> anyhow::Result<()> {
-    let prefixes = |patterns: &[super::selection::Pattern]| match patterns {
-        [] => vec![String::new()],
-        patterns => patterns.iter().filter_map(|pattern| Some(pattern.prefix()?.to_owned())).collect(),
+fn group_of(facts: &Facts, name: String, kafka::Group { has_members, is_streams, progress }: kafka::Group) -> Group {
+    let has_open_transaction = progress.as_ref().is_err_and(kafka::Error::is_unstable_commit);
+    let (source, queue) = match progress {
+        Ok(Progress::Committed(positions)) => (Ok(positions), None),
+        Ok(Progress::Shared(group)) => match share_starts::resolve(facts, group) {
+            Ok((positions, queue)) => (Ok(positions), Some(queue)),
+            Err(why) => (Err(why), None),
+        },
+        Err(error) => (Err(error.to_string()), None),
     };
-    for prefix in prefixes(&selection.topics) {
-        facts.hides_topics |= !source.sees_all_topics(metadata, &prefix).await?;
-    }
-    for prefix in prefixes(&selection.groups).into_iter().filter(|_| !selection.no_groups) {
-        if !source.sees_all_groups(metadata, &prefix).await? {
-            facts.groups.hidden.push(format!("{prefix}*"));
-        }
-    }
-    Ok(())
+    let (copy, failure) = (Ok(GroupCopy::default()), None);
+    Group { name, has_members_at_source: has_members, has_open_transaction, is_streams, source, queue, copy, failure }
 }
 
 impl Mirror {
@@ -178,7 +164,7 @@ impl Mirror {
         topics.retain(|topic| facts.relation(topic).is_some());
         facts.topics = topics;
         read_bounds(&mut facts, &self.source, &metadata).await;
-        facts.hides_topics = before.hides_topics;
+        facts.hidden = before.hidden.clone();
         facts.groups.hidden.clone_from(&before.groups.hidden);
         Ok(facts)
     }
@@ -246,15 +232,14 @@ impl Mirror {
     pub(super) async fn read_groups(&self, facts: &mut Facts, since: Instant) -> anyhow::Result<()> {
         let metadata = self.source.metadata(since).await?;
         let is_final = self.options.purpose == Purpose::Promote;
-        let mut groups = source_groups(&self.source, &metadata, &self.options.selection, is_final).await;
+        let mut groups = source_groups(facts, &self.source, &metadata, &self.options.selection, is_final).await;
         let copied = facts
             .topics
             .iter()
             .filter(|it| [State::Absent, State::Mirroring, State::Promoted].iter().any(|state| facts.is(it, *state)));
         let copied = BTreeSet::from_iter(copied.map(|topic| &topic.name));
-        groups
-            .all
-            .retain(|group| group.source.as_ref().map_or(true, |all| all.iter().any(|at| copied.contains(&at.topic))));
+        let is_needed = |all: &Vec<GroupPosition>| all.is_empty() || all.iter().any(|at| copied.contains(&at.topic));
+        groups.all.retain(|group| group.source.as_ref().map_or(true, is_needed));
         let describe = async |group: &mut Group| {
             let described = self.describe_group(group, facts.now_ms.is_some()).await;
             group.copy = described.map_err(|error| format!("{error:#}"));

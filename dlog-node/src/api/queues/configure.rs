@@ -16,10 +16,12 @@ use dlog_core::queue::settings::{self, DEAD_LETTER};
 use dlog_groups::GroupError;
 use dlog_groups::queue::exchange::Setter;
 use dlog_groups::queue::{Answer, Configure, Definition, Request, definitions};
+use dlog_groups::request::Partition;
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{self, ConfigureQueueRequest, QueueDefinition, QueueMode};
 use dlog_replication::Catalogue;
 use prost::Message as _;
+use std::collections::BTreeSet;
 use std::mem::discriminant;
 use std::time::Duration;
 
@@ -149,6 +151,24 @@ impl QueueApi {
         let patience = if request.kafka_defaults { ELECTIONS } else { Duration::ZERO };
         change.starts = self.starts(&catalogue, &added.collect::<Result<Vec<_>, _>>()?, &settings, patience).await?;
         Ok(change)
+    }
+
+    /// Where a queue whose coordinator is here would begin in those of `topics` that it doesn't have.
+    ///
+    /// # Errors
+    /// Those of the coordinator and the partitions' leaders.
+    pub async fn starts_in_new(
+        &self,
+        queue: &str,
+        topics: &BTreeSet<String>,
+    ) -> Result<Vec<(Partition, u64)>, ErrorDetail> {
+        let known = match self.ask_here(Request::Define { queue: queue.to_owned() }).await? {
+            Ok(Answer::Defined(known)) => known,
+            _ => Definition::blank(),
+        };
+        let catalogue = self.context().catalogue();
+        let added = topics.difference(&known.topics).map(|name| id_of(&catalogue, name));
+        self.starts(&catalogue, &added.collect::<Result<Vec<_>, _>>()?, &known.settings, ELECTIONS).await
     }
 
     /// Describes a queue, without the topics that the caller may not see.

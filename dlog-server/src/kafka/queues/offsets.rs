@@ -178,6 +178,10 @@ async fn try_alter(
         responses.push(response.with_topic_id(uuid(broker, found.ok())).with_topic_name(topic.topic_name));
     }
     let creates = !positions.is_empty();
+    // In a new topic's other partitions the group begins by its setting, as in Kafka.
+    for (partition, start) in broker.queues.starts_in_new(&request.group_id, &topics).await.map_err(refusal)? {
+        positions.entry(partition).or_insert(CommittedOffset { offset: start as i64, ..Default::default() });
+    }
     let seek =
         Request::Seek { queue: request.group_id.to_string(), topics, positions: positions.into_iter().collect() };
     if creates {

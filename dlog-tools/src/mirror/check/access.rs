@@ -2,13 +2,17 @@
 //!
 //! No command gives a user a right that a DENY or a host restricts at the source.
 
-use crate::kafka::{Access, Acl, Quota};
+use crate::kafka::{Access, Acl, Error, Quota};
 use crate::mirror::verdict::{Finding, Severity, list};
 use dlog_core::grant::{EVERY_USER, Grant, Operation, Resource};
 use dlog_core::text::{command, flag};
 use dlog_replication::LEVEL;
 use dlog_replication::access::check_user_name;
 use std::collections::{BTreeMap, BTreeSet};
+
+const ADMIN: &str = "--role admin";
+const VIEWER: &str = "--role viewer";
+const ALLOWS_EVERYONE: &str = "allow.everyone.if.no.acl.found";
 
 #[derive(Default)]
 struct Translation {
@@ -28,8 +32,11 @@ pub fn translate(access: &Access) -> (Vec<String>, Vec<Finding>) {
         ("users", access.users.as_ref().err()),
     ];
     for (what, error) in unknown.into_iter().filter_map(|(what, error)| Some((what, error?))) {
-        let next =
-            "check again with a login that has Describe and DescribeConfigs on the cluster, or list them by hand";
+        let next = if matches!(error, Error::Denied { .. }) {
+            "check again with a login that has Describe and DescribeConfigs on the cluster, or list them by hand"
+        } else {
+            "list them by hand"
+        };
         let detail = format!("the source's {what} are unknown: {error}");
         translation.findings.push(Finding::new("access_unknown", Severity::Unknown, detail, next));
     }
@@ -43,7 +50,11 @@ pub fn translate(access: &Access) -> (Vec<String>, Vec<Finding>) {
         translation.findings.push(Finding::new("passwords", Severity::Warning, detail, next));
     }
     translation.later.extend(with_password.iter().map(|user| command("dlog user password", &[user], "")));
-    let Translation { users, later, findings } = translation;
+    let Translation { mut users, later, findings } = translation;
+    // A user has one role.
+    for flags in users.values_mut().filter(|flags| flags.contains(ADMIN)) {
+        flags.remove(VIEWER);
+    }
     let create = |(user, flags): (String, BTreeSet<String>)| match user.as_str() {
         EVERY_USER => {
             (!flags.is_empty()).then(|| command("dlog user grant", &[user], &Vec::from_iter(flags).join(" ")))
@@ -55,6 +66,25 @@ pub fn translate(access: &Access) -> (Vec<String>, Vec<Finding>) {
         )),
     };
     (users.into_iter().filter_map(create).chain(later).collect(), findings)
+}
+
+/// The permissions that the source gives without ACLs. A broker says that these settings are set, and hides their
+/// values. `denies_by_default` says that it has refused a name without ACLs.
+pub fn of_authorizer(broker: &BTreeMap<String, Option<String>>, denies_by_default: bool) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    let may_allow = |value: &Option<String>| value.as_ref().map_or(!denies_by_default, |value| value == "true");
+    if broker.get(ALLOWS_EVERYONE).is_some_and(may_allow) {
+        let detail = format!("the source sets {ALLOWS_EVERYONE}, and dlog denies all that is not granted");
+        let next = "if it is true, grant each application the names that it uses; `dlog cluster close --dry-run` \
+                    lists who would be refused";
+        findings.push(Finding::new("acl_default", Severity::Obstacle, detail, next));
+    }
+    if broker.contains_key("super.users") {
+        let detail = "the source has super.users, who need no ACLs, and the commands leave them out".to_owned();
+        let next = "give --role admin to those that are no brokers";
+        findings.push(Finding::new("super_users", Severity::Warning, detail, next));
+    }
+    findings
 }
 
 impl Translation {
@@ -168,8 +198,8 @@ fn grant_flags(acl: &Acl) -> Result<(Option<String>, bool), String> {
         (Resource::Group, Read) => "--group",
         (Resource::Group, All) => "--group-admin",
         (Resource::TransactionalId, Write | All) => "--transactional-id",
-        (Resource::Cluster, All) => return Ok((Some("--role admin".to_owned()), true)),
-        (Resource::Cluster, Describe) => return Ok((Some("--role viewer".to_owned()), true)),
+        (Resource::Cluster, All) => return Ok((Some(ADMIN.to_owned()), true)),
+        (Resource::Cluster, Describe) => return Ok((Some(VIEWER.to_owned()), true)),
         (_, IdempotentWrite) => return Ok((None, true)),
         _ => return Ok((None, false)),
     };
@@ -219,7 +249,8 @@ mod tests {
     }
 
     fn translated(acls: Vec<Acl>) -> (Vec<String>, Vec<&'static str>) {
-        let (commands, findings) = translate(&Access { acls: Ok(acls), quotas: Ok(Vec::new()), users: Ok(Vec::new()) });
+        let (commands, findings) =
+            translate(&Access { has_authorizer: true, acls: Ok(acls), quotas: Ok(Vec::new()), users: Ok(Vec::new()) });
         (commands, findings.iter().map(|finding| finding.code).collect())
     }
 
@@ -232,11 +263,15 @@ mod tests {
             acl(true, "Order Service", Read, Resource::Group, "billing"),
             acl(true, "*", Write, Resource::Topic, "logs"),
             acl(true, "ops", Delete, Resource::Topic, "logs"),
+            acl(true, "root", All, Resource::Cluster, "kafka-cluster"),
+            acl(true, "root", Describe, Resource::Cluster, "kafka-cluster"),
+            acl(true, "root", All, Resource::Group, "q"),
         ]);
         let wanted = [
             "dlog user grant '*' --write logs",
             "dlog user create 'Order Service' --no-token --group billing --read 'orders*'",
             "dlog user create ops --no-token",
+            "dlog user create root --no-token --group-admin q --role admin",
         ];
         assert_eq!((commands, codes), (wanted.map(String::from).to_vec(), vec!["acl_by_hand"]));
     }

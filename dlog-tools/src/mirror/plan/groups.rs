@@ -3,7 +3,7 @@
 
 use super::{Options, Plan, Purpose, Step};
 use crate::mirror::facts::{Committed, Facts, Group, GroupCopy, History, State, Topic};
-use crate::mirror::verdict::{Finding, GroupState, Severity};
+use crate::mirror::verdict::{Finding, GroupState, Severity, list};
 use dlog_client::v1::GroupPosition;
 use dlog_core::text::{command, flag, quote};
 use std::cmp::Ordering;
@@ -32,12 +32,13 @@ pub fn plan(facts: &Facts, group: &Group, options: &Options, plan: &mut Plan) {
         }
     };
     let pairs = Vec::from_iter(positions.iter().filter_map(|at| Pair::of(facts, facts.topic(&at.topic)?, at, copy)));
-    let Some(state) = pairs.iter().map(Pair::state).max() else { return };
+    let is_topicless = group.queue.is_some() && positions.is_empty();
+    let Some(state) = pairs.iter().map(Pair::state).max().or(is_topicless.then_some(GroupState::Equal)) else { return };
     // Settings that only dlog's queue has stay, and after a promotion so do its changes.
     let is_mirrored = pairs.iter().any(|pair| !pair.is_promoted);
     let lacks_settings = group.queue.as_ref().is_some_and(|wanted| match &copy.queue {
-        Some(own) => is_mirrored && wanted.iter().any(|(key, value)| own.get(key) != Some(value)),
-        None => is_mirrored || options.purpose == Purpose::Promote,
+        Some(own) => is_mirrored && wanted.settings.iter().any(|(key, value)| own.get(key) != Some(value)),
+        None => is_mirrored || is_topicless || options.purpose == Purpose::Promote,
     });
     let state = if lacks_settings && state == GroupState::Equal { GroupState::Behind } else { state };
     plan.verdict.groups.push((name.clone(), if copy.has_members { GroupState::InUse } else { state }));
@@ -45,7 +46,7 @@ pub fn plan(facts: &Facts, group: &Group, options: &Options, plan: &mut Plan) {
     let wanted = pairs.iter().filter(|pair| !pair.is_promoted || options.purpose == Purpose::Promote);
     let commits = Vec::from_iter(wanted.filter_map(|pair| pair.commit(facts.now_ms.is_some())));
     if (lacks_settings || !commits.is_empty()) && !copy.has_members {
-        let queue = group.queue.clone().filter(|_| lacks_settings);
+        let queue = group.queue.as_ref().filter(|_| lacks_settings).map(|queue| queue.settings.clone());
         plan.steps.push(Step::Commit { group: name.clone(), positions: commits, queue });
     }
     let findings =
@@ -57,6 +58,36 @@ pub fn plan(facts: &Facts, group: &Group, options: &Options, plan: &mut Plan) {
         let next = "stop them, and run `dlog mirror promote` again";
         plan.find(Finding::new("group_at_source", Severity::Warning, detail, next).of_group(name));
     }
+    // These change with every job, so a running mirror doesn't print them.
+    if options.purpose != Purpose::Run {
+        plan.verdict.findings.extend(differences(group));
+    }
+}
+
+/// How a group will behave otherwise in dlog, although its offsets are copied.
+pub fn differences(group: &Group) -> impl Iterator<Item = Finding> {
+    let name = quote(&group.name);
+    let mut findings = Vec::new();
+    if group.is_streams {
+        let detail = format!("group {name} uses group.protocol=streams, which dlog lacks");
+        let next = "set group.protocol=classic in its application";
+        findings.push(Finding::new("group_protocol", Severity::Warning, detail, next));
+    }
+    if let Some(count) = group.queue.as_ref().map(|queue| queue.redelivered).filter(|count| *count > 0) {
+        let detail = format!("queue {name} will redeliver up to {count} finished jobs, which follow an unfinished one");
+        let next = "let its workers finish all jobs at the source before the promotion";
+        findings.push(Finding::new("jobs_redelivered", Severity::Warning, detail, next));
+    }
+    if let Some(partitions) = group.queue.as_ref().map(|queue| &queue.unstarted).filter(|all| !all.is_empty()) {
+        let detail = format!(
+            "share group {name} has acknowledged nothing in {}, so it begins there by its share.auto.offset.reset: \
+             at the end with latest, and otherwise at the first record",
+            list(partitions)
+        );
+        let next = "if jobs wait there, move its start with `dlog queue seek` after the promotion";
+        findings.push(Finding::new("queue_unstarted", Severity::Warning, detail, next));
+    }
+    findings.into_iter().map(|finding| finding.of_group(&group.name))
 }
 
 impl<'a> Pair<'a> {

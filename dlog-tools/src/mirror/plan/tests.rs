@@ -79,7 +79,7 @@ fn obstacles(facts: &Facts) -> Vec<&'static str> {
 #[test]
 fn whatever_is_unknown_keeps_a_promotion_from_going_on() {
     type Change = fn(&mut Facts);
-    let cases: [(Change, &str); 14] = [
+    let cases: [(Change, &str); 16] = [
         (|facts| facts.cluster = None, "source_unknown"),
         (|facts| facts.topics[0].partitions[0].source = None, "unchecked"),
         (|facts| facts.topics[0].partitions[0].copy = None, "unchecked"),
@@ -88,6 +88,8 @@ fn whatever_is_unknown_keeps_a_promotion_from_going_on() {
         (|facts| facts.topics[0].partitions[0].earlier_end = Some(9), "growing"),
         (|facts| facts.topics[0].attempts.failure = Some("no".into()), "failed"),
         (|facts| facts.topics[0].attempts.differences = Some(Err("no".into())), "unchecked"),
+        (|facts| facts.hidden.named.push("pay*".into()), "topics_hidden"),
+        (|facts| facts.hidden.is_unproven = true, "topics_hidden"),
         (|facts| facts.groups.failures.push("no".into()), "groups_unknown"),
         (|facts| facts.groups.hidden.push("*".into()), "groups_hidden"),
         (|facts| facts.groups.unmatched.push("typo".into()), "group_unmatched"),

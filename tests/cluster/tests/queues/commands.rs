@@ -1,8 +1,10 @@
 //! The verbs of `dlog queue` and their routes, with good and bad input.
 
-use super::{await_counts, describe, dlog, numbers, ok, produce, receipts, take, with_queue};
+use super::{await_counts, coordinator, describe, dlog, numbers, ok, produce, receipts, take, with_queue};
 use dlog_cluster_tests::http::{Http, JSON};
+use dlog_cluster_tests::kafka::{Kafka, text};
 use dlog_cluster_tests::{Cluster, Turn, wait};
+use kafka_protocol::messages::{AlterShareGroupOffsetsRequest, alter_share_group_offsets_request};
 use serde_json::json;
 
 #[test]
@@ -112,6 +114,22 @@ fn a_queue_begins_where_its_topic_ended_when_it_was_added() {
     cluster.dlog(["produce", "failed", "--format", "json"]).stdin(lines.concat()).ok();
     ok(&cluster, "queue alter q --topic failed --from @2023-11-14T22:14:00Z");
     assert_eq!(numbers(&take(&cluster, "-n 9")), [1_700_000_060_000]);
+    cluster.finish();
+}
+
+#[test]
+fn kafkas_seek_in_one_partition_leaves_the_others_of_a_new_topic_at_their_end() {
+    use alter_share_group_offsets_request::AlterShareGroupOffsetsRequestTopic as Topic;
+    let turn = Turn::take("queue-kafka-seek");
+    let cluster = Cluster::start(&turn, 1);
+    cluster.create_topic("t", 2, &[]);
+    (0..2).for_each(|partition| produce(&cluster, &format!("t -p {partition}"), partition..partition + 1));
+    let topic = Topic::default().with_topic_name(text("t").into()).with_partitions(vec![Default::default()]);
+    let request = AlterShareGroupOffsetsRequest::default().with_group_id(text("q").into()).with_topics(vec![topic]);
+    let node = &cluster.nodes[coordinator(&cluster)];
+    wait::until("the start is moved", wait::LONG, || (Kafka::to(node).ask(0, &request).error_code == 0).then_some(()));
+    await_counts(&cluster, &[("ready", 1)]);
+    assert_eq!(numbers(&take(&cluster, "-n 9")), [0]);
     cluster.finish();
 }
 

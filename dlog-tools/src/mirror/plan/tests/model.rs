@@ -212,6 +212,7 @@ impl Model {
             name: "g".into(),
             has_members_at_source: false,
             has_open_transaction: false,
+            is_streams: false,
             source: if no_group { Err(String::new()) } else { Ok(self.committed.iter().map(position).collect()) },
             copy: Ok(GroupCopy { has_members: self.has_members, positions: known.collect(), queue: None }),
             queue: None,
