@@ -70,9 +70,17 @@ impl Ledger {
         self.undertaker = Undertaker::default();
     }
 
+    /// A start that moves forward only finishes the jobs before it. Otherwise all from it on are new again.
     pub(super) fn seek(&mut self, step: &mut Step<'_>, offset: u64, metadata: String) {
-        self.forget_jobs(step);
-        self.marks.next = offset;
+        if offset > self.start() {
+            for part in Vec::from_iter(self.runs.within(0..offset).map(|(part, _)| part)) {
+                self.runs.replace(step, part, None);
+            }
+            self.marks.next = self.marks.next.max(offset);
+        } else {
+            self.forget_jobs(step);
+            self.marks.next = offset;
+        }
         self.save_marks(step);
         self.save_start(step, metadata);
     }

@@ -17,7 +17,7 @@ pub enum Request {
     Status {
         queue: String,
     },
-    /// Moves starts, and forgets the jobs of those partitions. The queue gains their `topics`.
+    /// Moves starts. Only one that moves forward keeps the jobs after it as they are. The queue gains their `topics`.
     Seek {
         queue: String,
         topics: BTreeSet<String>,

@@ -54,7 +54,7 @@ pub enum QueueCommand {
     },
     /// Start the locks of jobs again
     Renew(jobs::Receipts),
-    /// Move the start of a queue that has no locked jobs, and forget its jobs there
+    /// Move the start of a queue that has no locked jobs: forward to skip jobs, or back to repeat them
     Seek(group::SeekArgs),
     /// Delete queues, or take topics out of them; records are not affected
     #[command(visible_alias = "rm")]

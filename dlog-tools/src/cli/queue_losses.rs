@@ -62,6 +62,18 @@ impl Queues {
         })
     }
 
+    /// The warnings for a topic that gets so many records from a backup, which `has_start` for some queues.
+    pub fn of_restore(&self, topic: &str, records: u64, has_start: impl Fn(&str) -> bool) -> Vec<String> {
+        self.warnings(topic, |queue| {
+            let name = escape(&queue.queue);
+            (queue.topics.iter().any(|own| own == topic) && !has_start(&queue.queue)).then(|| {
+                format!(
+                    "warning: the backup has no start for queue {name}, which gets all {records} records of {topic}"
+                )
+            })
+        })
+    }
+
     fn warnings(&self, topic: &str, warning: impl Fn(&QueueDescription) -> Option<String>) -> Vec<String> {
         let of_queue = |queue: &Result<_, _>| match queue {
             Ok(queue) => warning(queue),

@@ -28,6 +28,9 @@ struct MoveJson {
     #[schema(required)]
     from: Option<u64>,
     to: u64,
+    /// For a queue: the most finished jobs that it delivers again; left out if there are none
+    #[serde(skip_serializing_if = "Option::is_none")]
+    redelivered: Option<u64>,
 }
 
 pub async fn seek(mut call: Call) -> HttpResult {
@@ -38,8 +41,12 @@ pub async fn seek(mut call: Call) -> HttpResult {
     let (partition, dry_run) = (call.query.number("partition", 0..=u32::MAX)?, call.query.switch("dry_run")?);
     call.query.end()?;
     let moves = seeking::plan(&call.admin(), &group, &topic, partition.as_slice(), to).await?;
-    let shown =
-        |Move { before, after }: &Move| MoveJson { partition: after.partition, from: *before, to: after.offset };
+    let shown = |Move { before, after, redelivered }: &Move| MoveJson {
+        partition: after.partition,
+        from: *before,
+        to: after.offset,
+        redelivered: Some(*redelivered).filter(|count| *count > 0),
+    };
     let partitions = moves.iter().map(shown).collect();
     if !dry_run {
         call.admin().set_positions(&group, moves.into_iter().map(|one| one.after).collect()).await?;

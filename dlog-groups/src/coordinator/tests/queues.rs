@@ -212,6 +212,24 @@ fn a_queue_adopts_a_group_keeps_consumers_out_and_leaves_nothing() {
 }
 
 #[test]
+fn a_start_that_moves_forward_keeps_what_is_finished_or_delayed() {
+    let mut world = World::with_queue(&[(RETRY_DELAY, "60000")]);
+    world.exchange(take(1, 9, 0..12));
+    for (offsets, verdict) in [(0..2, Verdict::Release), (2..5, Verdict::Accept), (5..6, Verdict::Release)] {
+        world.exchange(settle(1, offsets, verdict));
+    }
+    world.exchange(settle(1, 6..9, Verdict::Accept));
+    // Each seek, and then the start, the next new job and the number of delayed ones.
+    for (offset, wanted) in [(1, (1, 9, 2)), (2, (5, 9, 1)), (7, (9, 9, 0)), (11, (11, 11, 0)), (3, (3, 3, 0))] {
+        let positions = vec![(PARTITION, CommittedOffset { offset, ..CommittedOffset::default() })];
+        world.tell(Asked::Seek { queue: "q".into(), topics: BTreeSet::new(), positions }).expect("nothing is locked");
+        world.fail_over();
+        let progress = world.progress();
+        assert_eq!((progress.start, progress.next, progress.delayed), wanted, "after {offset}");
+    }
+}
+
+#[test]
 fn every_member_gets_a_partition_and_every_partition_a_member() {
     for (members, partitions) in [(1, 3), (2, 5), (3, 3), (7, 2)] {
         let mut world = World::with_queue(&[]);

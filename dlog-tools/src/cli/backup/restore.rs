@@ -15,10 +15,12 @@ mod survey;
 mod tiering;
 
 use super::archive::batches::{Damage, Extent};
+use super::archive::groups::GroupFile;
 use super::archive::{Archive, TopicFile, users};
 use super::meter::Meter;
 use super::replicas::Replicas;
 use super::{concurrent, topics};
+use crate::cli::queue_losses::Queues;
 use crate::cli::{ClientArgs, Output, runtime};
 use crate::format::exit::{Exit, ExitError};
 use crate::format::out;
@@ -96,6 +98,7 @@ impl Restore {
         report::warn(&plans);
         report::warn_of_gaps(&survey);
         tokio::task::block_in_place(|| plans.iter().for_each(|plan| renaming::warn(&self.archive, plan)));
+        self.warn_of_other_queues(&plans, &survey.groups).await;
         if self.args.dry_run {
             for plan in &plans {
                 tiering::enable(&self.client, plan, true).await?;
@@ -103,7 +106,7 @@ impl Restore {
             let topics = Vec::from_iter(plans.iter().map(|plan| &plan.topic));
             survey.damaged = tokio::task::block_in_place(|| survey::check_records(&self.archive, &topics))?;
         } else {
-            let complete = self.execute(&plans, &mut survey.damaged).await?;
+            let complete = self.execute(&plans, survey.groups.clone().into(), &mut survey.damaged).await?;
             let moved = committed_offsets::restore(&self.client, &self.archive, &survey.groups, &complete).await?;
             if moved > 0 {
                 out::note(format!("consumer groups whose committed offsets were restored: {moved}"));
@@ -121,6 +124,20 @@ impl Restore {
                  were restored. Replace the damaged files with intact copies, then run the same command \
                  again to resume"
             ),
+        }
+    }
+
+    /// A queue that has no start in the backup reads a restored topic from its beginning.
+    async fn warn_of_other_queues(&self, plans: &[TopicPlan], groups: &[GroupFile]) {
+        if plans.iter().all(|plan| plan.missing_records() == 0) {
+            return;
+        }
+        let queues = Queues::find(&self.client.admin()).await;
+        for plan in plans.iter().filter(|plan| plan.missing_records() > 0) {
+            let has_start = |queue: &str| {
+                groups.iter().any(|it| it.group == queue && it.positions.iter().any(|at| at.is_in(&plan.topic)))
+            };
+            queues.of_restore(&plan.name, plan.missing_records(), has_start).into_iter().for_each(out::note);
         }
     }
 
@@ -159,6 +176,7 @@ impl Restore {
     async fn execute<'a>(
         self: &Arc<Self>,
         plans: &'a [TopicPlan],
+        groups: Arc<[GroupFile]>,
         damaged: &mut Vec<Damage>,
     ) -> anyhow::Result<Vec<&'a TopicPlan>> {
         let share = |plan: &TopicPlan| {
@@ -168,8 +186,8 @@ impl Restore {
             parts.map(bytes).sum::<f64>() as u64
         };
         let meter = Arc::new(Meter::new(plans.iter().map(share).sum()));
-        let jobs =
-            Vec::from_iter(plans.iter().map(|plan| Arc::clone(self).one_topic(plan.clone(), Arc::clone(&meter))));
+        let one_topic = |plan: &TopicPlan| Arc::clone(self).one_topic(plan.clone(), groups.clone(), Arc::clone(&meter));
+        let jobs = Vec::from_iter(plans.iter().map(one_topic));
         let mut complete = Vec::new();
         for (plan, (id, found)) in plans.iter().zip(concurrent::topics(jobs).await?) {
             if found.is_empty() {
@@ -187,11 +205,17 @@ impl Restore {
     }
 
     /// Restores the records and settings of a topic. Returns its id, and the damage in its files.
-    async fn one_topic(self: Arc<Self>, plan: TopicPlan, meter: Arc<Meter>) -> anyhow::Result<(TopicId, Vec<Damage>)> {
+    async fn one_topic(
+        self: Arc<Self>,
+        plan: TopicPlan,
+        groups: Arc<[GroupFile]>,
+        meter: Arc<Meter>,
+    ) -> anyhow::Result<(TopicId, Vec<Damage>)> {
         let cannot = || format!("can't restore topic {}", plan.name);
         let id = self.prepare(&plan).await.with_context(cannot)?;
         if !plan.is_done() {
             self.note_origin(&plan.name, id).await.with_context(cannot)?;
+            committed_offsets::start_queues(&self.client, &self.archive, &groups, &plan).await.with_context(cannot)?;
         }
         let damaged =
             if plan.is_done() { Vec::new() } else { self.fill(&plan, id, &meter).await.with_context(cannot)? };

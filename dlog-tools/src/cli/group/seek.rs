@@ -51,9 +51,13 @@ pub(super) async fn seek(args: SeekArgs, kind: Kind) -> anyhow::Result<Exit> {
     let jobs = kind.check(&admin, &args.group, (&[topic.as_str()], *partition)).await.with_context(cannot)?;
     let moves = seeking::plan(&admin, &args.group, topic.as_str(), partition.as_slice(), args.to).await;
     let moves = similar::explain(&admin, topic.as_str(), moves).await.with_context(cannot)?;
-    for Move { before, after } in &moves {
+    for Move { before, after, .. } in &moves {
         let was = before.map_or_else(|| "no offset".to_owned(), |offset| offset.to_string());
         out::line(&format!("{topic}/{}  {was} → {}", after.partition, after.offset))?;
+    }
+    let redelivered: u64 = moves.iter().map(|one| one.redelivered).sum();
+    if redelivered > 0 {
+        out::note(format!("warning: from there, up to {redelivered} finished jobs will be redelivered"));
     }
     let positions = moves.into_iter().map(|one| one.after).collect();
     if args.dry_run {

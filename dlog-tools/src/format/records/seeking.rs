@@ -1,6 +1,7 @@
 //! Plans a change of a group's committed offsets, for the command line and for HTTP.
 
 use super::range::From;
+use dlog_client::queue::QueuePartition;
 use dlog_client::v1::GroupPosition;
 use dlog_client::{Admin, Error, ErrorCode};
 use dlog_core::text::escape;
@@ -11,6 +12,15 @@ use std::collections::BTreeMap;
 pub struct Move {
     pub before: Option<u64>,
     pub after: GroupPosition,
+    /// The most finished jobs that a queue gets again.
+    pub redelivered: u64,
+}
+
+/// The most finished jobs from an offset on, which must be at or before the queue's start. Retries that are due can't
+/// be told from them, nor can offsets without records.
+pub fn finished_from(partition: &QueuePartition, offset: u64) -> u64 {
+    let unfinished = partition.jobs.locked + partition.jobs.delayed + partition.jobs.dying;
+    partition.next.0.saturating_sub(offset).saturating_sub(unfinished)
 }
 
 /// The moves in these partitions, or in all if there are none. Each is limited to the existing records.
@@ -28,6 +38,8 @@ pub async fn plan(admin: &Admin, group: &str, topic: &str, partitions: &[u32], t
         let text = format!("the group has an active member: {client} at {host} reads as it; stop that consumer first");
         return Err(ErrorDetail::rejected(ErrorCode::GroupInUse, Stage::Client, text).into());
     }
+    let is_queue = before.summary.as_ref().is_some_and(|it| it.kind == dlog_core::queue::KIND);
+    let jobs = if is_queue { admin.describe_queue(group).await?.partitions } else { Vec::new() };
     let known = before.positions.into_iter().filter_map(|lag| lag.position).filter(|at| at.topic == topic);
     let known = BTreeMap::from_iter(known.map(|at| (at.partition, at.offset)));
     let moves = marks.iter().map(|marks| {
@@ -37,7 +49,9 @@ pub async fn plan(admin: &Admin, group: &str, topic: &str, partitions: &[u32], t
             offset: offset(to, marks),
             metadata: String::new(),
         };
-        Move { before: known.get(&marks.partition).copied(), after }
+        let own = jobs.iter().find(|it| it.topic == topic && it.partition == marks.partition);
+        let redelivered = own.filter(|it| after.offset <= it.start.0).map_or(0, |it| finished_from(it, after.offset));
+        Move { before: known.get(&marks.partition).copied(), after, redelivered }
     });
     Ok(moves.collect())
 }

@@ -1,7 +1,8 @@
 //! Backups and mirrors keep a queue's settings and start. Jobs behind the start come again.
 
 use super::{describe, dlog, numbers, ok, produce, receipts, take, with_queue};
-use dlog_cluster_tests::{Cluster, Turn};
+use dlog_cluster_tests::process::Process;
+use dlog_cluster_tests::{Cluster, Turn, verb, wait};
 
 /// A queue whose first unfinished job is 4.
 fn source(turn: &Turn) -> Cluster {
@@ -27,13 +28,56 @@ fn a_restore_makes_the_queue_again() {
         let folder = turn.dir().join(name).display().to_string();
         ok(&source, &format!("cluster backup {folder}{flags}"));
         let target = Cluster::start_in(&turn.dir().join(format!("{name}-target")), 1, &[]);
-        ok(&target, &format!("cluster restore {folder}"));
+        let says = if flags.is_empty() { "up to 1 finished jobs" } else { "this backup doesn't count them" };
+        ok(&target, &format!("cluster restore {folder}")).expect_says(&["queue q will redeliver", says]);
         assert_copied(&source, &target);
         target.finish();
     }
     ok(&source, &format!("cluster restore {} --topic t --as rescued", turn.dir().join("whole").display()));
     assert_eq!(describe(&source)["topics"], serde_json::json!(["t"]), "its workers would do the copy's jobs again");
     source.finish();
+}
+
+#[test]
+fn a_restore_under_a_queue_that_exists_sets_its_start_first_or_refuses() {
+    let turn = Turn::take("queue-restore-live");
+    let cluster = with_queue(&turn, 300, "--lock 1h");
+    ok(&cluster, &format!("queue accept q {}", receipts(&take(&cluster, "-n 300"))));
+    let folder = turn.dir().join("backup").display().to_string();
+    ok(&cluster, &format!("cluster backup {folder}"));
+    ok(&cluster, "queue create later --topic t");
+    ok(&cluster, "queue alter q --topic failed");
+    produce(&cluster, "failed", 0..1);
+    ok(&cluster, "topic delete t --yes");
+
+    let held = take(&cluster, "");
+    let restore = format!("cluster restore {folder} --topic t");
+    dlog(&cluster, &restore).expect_code(1).expect_says(&["queue q has locked jobs", "stop its workers"]);
+    assert_eq!(ok(&cluster, "consume t").text(), "");
+    ok(&cluster, &format!("queue accept q {}", receipts(&held)));
+
+    let done = turn.dir().join("done");
+    let script = format!("echo $(cat) >>{}", done.display());
+    let mut command = verb::command(&cluster.servers());
+    command.args(["queue", "work", "q", "--follow", "--", "sh", "-c", &script]);
+    let _worker = Process::start(&mut command, &turn.dir().join("worker"));
+    ok(&cluster, &restore).expect_says(&["no start for queue later, which gets all 300 records of t"]);
+    produce(&cluster, "t", 300..301);
+    let ran = || std::fs::read_to_string(&done).ok().filter(|text| text.contains("300\n"));
+    assert_eq!(wait::until("the new job is done", wait::LONG, ran), "300\n");
+    cluster.finish();
+}
+
+#[test]
+fn a_seek_keeps_finished_jobs_or_counts_them() {
+    let turn = Turn::take("queue-seeks");
+    let cluster = source(&turn);
+    for verb in ["queue", "group"] {
+        ok(&cluster, &format!("{verb} seek q --topic t --to 2 --dry-run")).expect_says(&["up to 3 finished jobs"]);
+    }
+    assert!(!ok(&cluster, "queue seek q --topic t --to 5").stderr.contains("redelivered"));
+    assert_eq!(numbers(&take(&cluster, "-n 9")), [6, 7]);
+    cluster.finish();
 }
 
 #[test]

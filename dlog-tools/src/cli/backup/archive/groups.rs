@@ -2,6 +2,7 @@
 
 use super::{Archive, BadFile, TopicFile, read_json, write_json};
 use crate::cli::backup::concurrent;
+use crate::format::records::seeking::finished_from;
 use anyhow::Context;
 use dlog_client::{Admin, Client, ErrorCode, v1};
 use dlog_core::text::escape;
@@ -46,6 +47,9 @@ pub struct CommittedOffset {
     pub metadata: String,
     /// When it was committed, in milliseconds since the Unix epoch; `None` in files of version 0.2.
     pub committed_ms: Option<i64>,
+    /// For a queue: the most finished jobs after this start. `None` if they weren't counted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub finished: Option<u64>,
 }
 
 impl CommittedOffset {
@@ -91,7 +95,14 @@ async fn of_group(
         }
     };
     let positions = described.positions.into_iter().filter_map(|lag| Some((lag.position?, lag.committed_ms)));
+    // Only a restore's warning needs these, so a failure doesn't fail the backup.
+    let jobs = if queue.is_some() { admin.describe_queue(&group).await.ok() } else { None };
+    let finished = |at: &v1::GroupPosition| {
+        let own = jobs.as_ref()?.partitions.iter().find(|it| it.topic == at.topic && it.partition == at.partition)?;
+        Some(finished_from(own, at.offset))
+    };
     let positions = positions.map(|(at, committed_ms)| CommittedOffset {
+        finished: finished(&at),
         topic: at.topic,
         topic_id: None,
         partition: at.partition,
@@ -185,6 +196,7 @@ mod tests {
             offset,
             metadata: String::new(),
             committed_ms: None,
+            finished: None,
         }
     }
 

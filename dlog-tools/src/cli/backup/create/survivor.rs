@@ -254,7 +254,15 @@ fn newest(known: Vec<GroupFile>, local: Vec<LocalPosition>, topics: &BTreeMap<St
         let Some(topic) = names.get(&id).map(|name| (*name).clone()) else { continue };
         let (positions, committed_ms) = (groups.entry(group).or_default(), Some(committed_ms));
         if positions.get(&(id, partition)).is_none_or(|known| known.committed_ms <= committed_ms) {
-            let at = CommittedOffset { topic, topic_id: Some(id), partition, offset, metadata, committed_ms };
+            let at = CommittedOffset {
+                topic,
+                topic_id: Some(id),
+                partition,
+                offset,
+                metadata,
+                committed_ms,
+                finished: None,
+            };
             positions.insert((id, partition), at);
         }
     }
@@ -271,6 +279,7 @@ mod tests {
     #[test]
     fn the_later_commit_wins_even_if_it_went_back() {
         let saved = |partition, topic_id, committed_ms| CommittedOffset {
+            finished: None,
             topic: "t".into(),
             topic_id,
             partition,

@@ -3,13 +3,48 @@
 use super::plan::TopicPlan;
 use super::queues::{self, Plans};
 use crate::cli::backup::archive::Archive;
+use crate::cli::backup::archive::batches::Damage;
 use crate::cli::backup::archive::groups::{CommittedOffset, GroupFile};
 use crate::format::out;
-use anyhow::Context;
+use anyhow::{Context, bail};
 use dlog_client::v1::GroupPosition;
 use dlog_client::{Client, ErrorCode};
 use dlog_core::text::escape;
 use std::collections::BTreeMap;
+
+/// What became of a group's offsets.
+#[derive(PartialEq, Eq)]
+enum Outcome {
+    Moved,
+    Unchanged,
+    InUse,
+}
+
+/// Sets the starts of the queues that already have a topic of this name, before it gets its records. Their workers
+/// would otherwise get the finished jobs at once.
+pub async fn start_queues(
+    client: &Client,
+    archive: &Archive,
+    groups: &[GroupFile],
+    plan: &TopicPlan,
+) -> anyhow::Result<()> {
+    let plans = Plans::from([(plan.topic.name.as_str(), plan)]);
+    for group in
+        groups.iter().filter(|group| group.queue.as_ref().is_some_and(|it| it.topics.contains(&plan.topic.name)))
+    {
+        let existing = queues::existing(&client.admin(), &group.group).await?;
+        if existing.is_some_and(|queue| queue.topics.contains(&plan.name))
+            && restore_one(client, archive, group, &plans).await? == Outcome::InUse
+        {
+            bail!(
+                "queue {} has locked jobs or members, so its start can't be set, and its workers would repeat finished \
+                 jobs\nnext: stop its workers, and run the same command again",
+                escape(&group.group)
+            );
+        }
+    }
+    Ok(())
+}
 
 /// Sets the committed offsets of all groups in these topics, and returns how many groups changed.
 /// No offset moves back, because a group may have continued since an earlier restore.
@@ -22,9 +57,17 @@ pub async fn restore(
     let by_name = BTreeMap::from_iter(plans.iter().map(|plan| (plan.topic.name.as_str(), *plan)));
     let admin = client.admin();
     let mut moved = 0;
+    let mut count = |group: &GroupFile, outcome| match outcome {
+        Outcome::Moved => moved += 1,
+        Outcome::Unchanged => {}
+        Outcome::InUse => out::note(format!(
+            "the committed offsets of group {} were not restored, because it has active members",
+            escape(&group.group)
+        )),
+    };
     for group in groups {
         let Some(queue) = &group.queue else {
-            moved += usize::from(restore_one(client, archive, group, &by_name).await?);
+            count(group, restore_one(client, archive, group, &by_name).await?);
             continue;
         };
         if !queue.topics.iter().any(|topic| by_name.contains_key(topic.as_str())) {
@@ -33,14 +76,19 @@ pub async fn restore(
         let cannot = || format!("can't restore queue {}", escape(&group.group));
         let existing = queues::existing(&admin, &group.group).await.with_context(cannot)?;
         let plans = queues::joining(&by_name, existing.as_ref());
-        moved += usize::from(restore_one(client, archive, group, &plans).await?);
+        count(group, restore_one(client, archive, group, &plans).await?);
         queues::restore(&admin, &group.group, queue, &plans, existing.is_some()).await.with_context(cannot)?;
+        queues::warn_of_finished_jobs(group, &plans, existing.as_ref());
     }
     Ok(moved)
 }
 
-/// Returns whether the group has changed.
-async fn restore_one(client: &Client, archive: &Archive, group: &GroupFile, plans: &Plans<'_>) -> anyhow::Result<bool> {
+async fn restore_one(
+    client: &Client,
+    archive: &Archive,
+    group: &GroupFile,
+    plans: &Plans<'_>,
+) -> anyhow::Result<Outcome> {
     let name = escape(&group.group);
     let mut positions = Vec::new();
     for at in &group.positions {
@@ -49,7 +97,7 @@ async fn restore_one(client: &Client, archive: &Archive, group: &GroupFile, plan
         }
     }
     if positions.is_empty() {
-        return Ok(false);
+        return Ok(Outcome::Unchanged);
     }
     let known = match client.admin().describe_group(&group.group).await {
         Err(error) if error.code() == ErrorCode::UnknownGroup => Default::default(),
@@ -59,16 +107,11 @@ async fn restore_one(client: &Client, archive: &Archive, group: &GroupFile, plan
     let known: BTreeMap<(String, u32), u64> = known.map(|at| ((at.topic, at.partition), at.offset)).collect();
     positions.retain(|at| known.get(&(at.topic.clone(), at.partition)).is_none_or(|known| *known < at.offset));
     if positions.is_empty() {
-        return Ok(false);
+        return Ok(Outcome::Unchanged);
     }
     match client.admin().set_positions(&group.group, positions).await {
-        Ok(()) => Ok(true),
-        Err(error) if error.code() == ErrorCode::GroupInUse => {
-            out::note(format!(
-                "the committed offsets of group {name} were not restored, because it has active members"
-            ));
-            Ok(false)
-        }
+        Ok(()) => Ok(Outcome::Moved),
+        Err(error) if error.code() == ErrorCode::GroupInUse => Ok(Outcome::InUse),
         Err(error) => Err(error).with_context(|| format!("can't set the committed offsets of group {name}")),
     }
 }
@@ -81,7 +124,9 @@ fn restored(archive: &Archive, plan: &TopicPlan, at: &CommittedOffset) -> anyhow
     } else if plan.keeps_offsets {
         at.offset.min(plan.topic.offsets(has).end)
     } else {
-        archive.records_before(&at.topic, *has, at.offset)?
+        // Nothing after damage is restored.
+        let counted = archive.records_before(&at.topic, *has, at.offset);
+        counted.or_else(|error| error.downcast::<Damage>().map(|damage| damage.intact.records))?
     };
     Ok(Some(GroupPosition { topic: plan.name.clone(), partition: at.partition, offset, metadata: at.metadata.clone() }))
 }

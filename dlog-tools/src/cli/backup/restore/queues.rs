@@ -1,7 +1,7 @@
 //! Makes the queues of a backup again. Their starts are committed offsets, and are restored before.
 
 use super::plan::TopicPlan;
-use crate::cli::backup::archive::groups::QueueFile;
+use crate::cli::backup::archive::groups::{GroupFile, QueueFile};
 use crate::format::out;
 use dlog_client::v1::{ConfigureQueueRequest, QueueDefinition};
 use dlog_client::{Admin, Error, ErrorCode};
@@ -27,6 +27,23 @@ pub fn joining<'a>(plans: &Plans<'a>, existing: Option<&QueueDefinition>) -> Pla
         existing.is_none_or(|queue| plan.name == name || queue.topics.contains(&plan.name))
     };
     plans.iter().filter(|(name, plan)| joins(name, plan)).map(|(name, plan)| (*name, *plan)).collect()
+}
+
+/// Says how many finished jobs a queue gets again, since a backup has only its starts.
+pub fn warn_of_finished_jobs(group: &GroupFile, plans: &Plans<'_>, existing: Option<&QueueDefinition>) {
+    let is_new = |plan: &&&TopicPlan| !plan.is_done() || existing.is_none_or(|it| !it.topics.contains(&plan.name));
+    let starts = group.positions.iter().filter(|at| plans.get(at.topic.as_str()).filter(is_new).is_some());
+    let name = escape(&group.group);
+    match starts.map(|at| at.finished).sum() {
+        Some(0) => {}
+        Some(count) => out::note(format!(
+            "warning: queue {name} will redeliver up to {count} finished jobs, which follow an unfinished one"
+        )),
+        None => out::note(format!(
+            "warning: queue {name} will redeliver the finished jobs that follow an unfinished one; this backup doesn't \
+             count them"
+        )),
+    }
 }
 
 /// Creates a queue, or adds the restored topics to one that `exists`, whose settings then stay.
