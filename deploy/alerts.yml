@@ -203,6 +203,23 @@ groups:
           summary: "Jobs of queue {{ $labels.queue }} were deleted before they were finished"
           runbook: docs/operating/runbook-clients.md#a-queue-loses-or-holds-jobs
 
+      - alert: DlogQueueDeadJobs
+        expr: delta((max by (queue) (dlog_queue_jobs{state="dead"}))[1h:1m]) > 0 or max by (queue) (dlog_queue_dead_jobs_kept) > 0
+        labels:
+          severity: ticket
+        annotations:
+          summary: "Queue {{ $labels.queue }} has dead jobs"
+          runbook: docs/operating/runbook-clients.md#a-queue-loses-or-holds-jobs
+
+      - alert: DlogQueueBehind
+        expr: max by (queue) (dlog_queue_oldest_ready_seconds) > 3600
+        for: 10m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "The oldest ready job of queue {{ $labels.queue }} is {{ $value | humanizeDuration }} old"
+          runbook: docs/operating/runbook-clients.md#a-queue-loses-or-holds-jobs
+
       - alert: DlogMirrorStale
         expr: max by (topic) (dlog_mirror_age_seconds) > 300
         labels:

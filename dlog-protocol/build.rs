@@ -3,7 +3,7 @@
 use prost::Message;
 use std::path::PathBuf;
 
-const FILES: [&str; 14] = [
+const FILES: [&str; 15] = [
     "dlog/v1/common.proto",
     "dlog/v1/log.proto",
     "dlog/v1/admin.proto",
@@ -16,6 +16,7 @@ const FILES: [&str; 14] = [
     "dlog/v1/defaults.proto",
     "dlog/v1/replicas.proto",
     "dlog/v1/queues.proto",
+    "dlog/v1/jobs.proto",
     "dlog/v1/security.proto",
     "dlog/v1/peer.proto",
 ];

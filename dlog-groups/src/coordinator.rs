@@ -40,6 +40,9 @@ pub struct Coordinator<C, const EPOCH_MAX: i16 = { transactions::EPOCH_MAX }> {
     stored_queues: Option<queue::Stored>,
     /// The bytes of all queues' runs after the last step.
     queue_bytes: usize,
+    /// The same for their ranges of dead jobs.
+    dead_ranges: usize,
+    allows_dead_jobs: bool,
     /// Groups that may have changed since the last step.
     touched: BTreeSet<String>,
     stepped: MonotonicTime,
@@ -67,6 +70,8 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
             queues: BTreeMap::new(),
             stored_queues: queue::Stored::load(state)?,
             queue_bytes: 0,
+            dead_ranges: 0,
+            allows_dead_jobs: false,
             touched: BTreeSet::new(),
             stepped: now,
             staging,
@@ -79,6 +84,10 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
     fn note_first(&mut self) {
         self.staging.note_first();
         self.transactions.note_first();
+    }
+
+    fn allow_dead_jobs(&mut self) {
+        self.allows_dead_jobs = true;
     }
 
     fn take(&mut self, now: Now, state: &impl StateView, request: Request, caller: C, outcome: &mut Outcome<C>) {

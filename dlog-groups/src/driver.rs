@@ -63,6 +63,10 @@ pub trait Environment {
     fn state(&self) -> &impl StateView;
     /// False only if the topic is known to be deleted.
     fn topic_exists(&self, topic: TopicId) -> bool;
+    /// Whether every node can read the dead jobs of queues.
+    fn allows_dead_jobs(&self) -> bool {
+        true
+    }
 }
 
 /// What the shell has to do. After all but [`Action::Wait`], it polls again at once.
@@ -328,6 +332,9 @@ impl<M: Machine> Leader<M> {
             if now.monotonic < due {
                 return Ok((Phase::Idle, Some(Action::Wait(Some(Wake::At(due))))));
             }
+        }
+        if node.allows_dead_jobs() {
+            machine.allow_dead_jobs();
         }
         let mut outcome = Outcome::default();
         while outcome.changes.iter().map(size_of_change).sum::<usize>() < options.entry_bytes {

@@ -70,6 +70,9 @@ pub trait Machine: Sized {
     /// Follows [`Machine::load`] if the log has never had a machine, on any node.
     fn note_first(&mut self) {}
 
+    /// Comes before a step once every node can read the dead jobs of queues.
+    fn allow_dead_jobs(&mut self) {}
+
     /// Handles a request. The answer may come with a later request or step.
     fn take(
         &mut self,

@@ -24,8 +24,8 @@ pub enum Message {
 /// Why jobs are given up.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fate {
-    /// They have died for this reason, and the queue has no dead-letter topic.
-    Dead(String),
+    /// They have died, and the queue has no dead-letter topic. It may have kept their offsets.
+    Dead { reason: String, is_kept: bool },
     /// Their records were deleted.
     Lost,
 }

@@ -11,6 +11,7 @@
 //!        waiting
 //! ```
 
+mod dead;
 pub mod exchange;
 mod ledger;
 mod loading;
@@ -20,7 +21,9 @@ mod runs;
 mod stored;
 
 pub(crate) use loading::Stored;
-pub use request::{Answer, Beat, Configure, Definition, Progress, Request, Status};
+pub use request::{
+    Answer, Beat, Configure, DeadChange, Definition, JobPage, JobState, Listed, Progress, Request, Status,
+};
 pub use stored::definitions;
 
 use crate::changes::Change;
@@ -44,6 +47,11 @@ use stored::Held;
 /// out.
 const QUEUE_BYTES_MAX: usize = 8 * MIB;
 pub(crate) const COORDINATOR_BYTES_MAX: usize = 64 * MIB;
+/// With more ranges of dead jobs in a queue, or in all queues of a coordinator, further ones are dropped.
+const QUEUE_DEAD_RANGES_MAX: usize = 250_000;
+pub(crate) const COORDINATOR_DEAD_RANGES_MAX: usize = 1_000_000;
+/// The most ranges of jobs in one request or answer.
+pub const PAGE_RANGES_MAX: usize = 10_000;
 
 /// The time and the results of the current step.
 pub(crate) struct Turn<'a> {
@@ -60,15 +68,19 @@ struct Step<'a> {
     queue: &'a str,
     settings: &'a Settings,
     setter: &'a Setter,
+    keeps_dead: bool,
 }
 
-/// Invariant: `bytes` is the sum of the ledgers'.
+/// Invariant: `bytes` and `dead_ranges` are the sums of the ledgers'.
 pub(crate) struct Queue {
     name: String,
     pub(crate) definition: Definition,
     ledgers: BTreeMap<Partition, Ledger>,
     members: Members,
     pub(crate) bytes: usize,
+    pub(crate) dead_ranges: usize,
+    /// Whether the coordinator lets it keep further dead jobs.
+    pub(crate) may_keep_dead: bool,
     /// The ledgers that may have changed in this step.
     touched: BTreeSet<Partition>,
     /// Nothing is due before this, so that a step needn't visit all ledgers and members.
@@ -121,6 +133,8 @@ impl Queue {
             ledgers: starts.into_iter().filter_map(ledger).collect(),
             members: Members::default(),
             bytes: 0,
+            dead_ranges: 0,
+            may_keep_dead: false,
             touched: BTreeSet::new(),
             next_tick: None,
             takes: 0,
@@ -134,13 +148,23 @@ impl Queue {
         partition: Partition,
         work: impl FnOnce(&mut Ledger, &mut Step<'_>) -> T,
     ) -> T {
+        let keeps_dead = self.keeps_dead();
         let ledger = self.ledgers.entry(partition).or_insert_with(|| Ledger::new(partition, 0, None));
         let Definition { settings, setter, .. } = &self.definition;
-        let mut step =
-            Step { now: turn.now, changes: turn.changes, messages: turn.messages, queue: &self.name, settings, setter };
+        let mut step = Step {
+            now: turn.now,
+            changes: turn.changes,
+            messages: turn.messages,
+            queue: &self.name,
+            settings,
+            setter,
+            keeps_dead,
+        };
         self.bytes -= ledger.runs.bytes;
+        self.dead_ranges -= ledger.dead.len();
         let result = work(ledger, &mut step);
         self.bytes += ledger.runs.bytes;
+        self.dead_ranges += ledger.dead.len();
         self.touched.insert(partition);
         self.next_tick = self.next_tick.into_iter().chain(ledger.next_tick()).min();
         result
@@ -275,6 +299,28 @@ impl Queue {
         if self.ledgers.contains_key(&partition) {
             self.with(turn, partition, |ledger, step| ledger.buried(step, id, result));
         }
+    }
+
+    fn keeps_dead(&self) -> bool {
+        self.may_keep_dead && self.dead_ranges < QUEUE_DEAD_RANGES_MAX
+    }
+
+    pub(crate) fn jobs(&self, now: MonotonicTime, state: JobState, (first, offset): (Partition, u64)) -> JobPage {
+        let from = |partition: &Partition| if *partition == first { offset } else { 0 };
+        let mut all = self.ledgers.range(first..).flat_map(|(it, ledger)| ledger.list(state, from(it), now));
+        let jobs = all.by_ref().take(PAGE_RANGES_MAX).collect();
+        JobPage { jobs, next: all.next().map(|listed| listed.span), keeps_dead: self.keeps_dead() }
+    }
+
+    /// Returns the number of jobs that have changed.
+    pub(crate) fn change_dead(&mut self, turn: &mut Turn<'_>, change: DeadChange, spans: &[Span]) -> u64 {
+        let mut count = 0;
+        for span in spans {
+            if self.ledgers.contains_key(&span.partition()) {
+                count += self.with(turn, span.partition(), |it, step| it.change_dead(step, span.offsets(), change));
+            }
+        }
+        count
     }
 
     pub(crate) fn beat(&mut self, now: MonotonicTime, beat: Beat) -> Result<Answer, GroupError> {

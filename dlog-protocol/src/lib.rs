@@ -12,6 +12,7 @@ pub mod bearer;
 pub mod cluster_id;
 pub mod codec;
 pub mod convert;
+pub mod dead_letter;
 mod filter;
 pub mod gaps;
 mod grant;

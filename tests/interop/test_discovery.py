@@ -23,6 +23,7 @@ NAMES = (
     "Defaults",
     "Replicas",
     "Queues",
+    "Jobs",
     "Security",
 )
 SERVICES = {f"dlog.v1.{name}" for name in NAMES}

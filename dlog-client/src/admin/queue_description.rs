@@ -21,8 +21,8 @@ pub struct QueueSettings {
     /// The wait before a job's second delivery: up to 1 h, and 1 s by default. It doubles with each
     /// further one.
     pub retry_delay: Option<Duration>,
-    /// The topic that gets copies of dead jobs. By default, and if it is empty, they are only
-    /// counted.
+    /// The topic that gets copies of dead jobs. By default, and if it is empty, the queue keeps
+    /// their offsets instead; see [`Admin::list_jobs`](crate::Admin::list_jobs).
     pub dead_letter: Option<String>,
     /// Whether records of open and aborted transactions are jobs. By default they are not.
     pub isolation: Option<Isolation>,

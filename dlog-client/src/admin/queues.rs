@@ -8,6 +8,9 @@ use crate::error::Error;
 use dlog_protocol::{services, v1};
 use std::time::Duration;
 
+/// The most ranges that a node takes in one request.
+const RANGES_AT_ONCE: usize = 10_000;
+
 impl Admin {
     /// Creates a [queue](crate::queue) of the records of some topics. A group of this name without
     /// members becomes the queue, which then begins at its committed offsets.
@@ -75,6 +78,45 @@ impl Admin {
     #[doc(hidden)]
     pub async fn queue_definition(&self, queue: &str) -> Result<v1::QueueDefinition, Error> {
         Ok(self.ask_for_queue(queue, true).await?.definition.unwrap_or_default())
+    }
+
+    /// A queue's jobs in one state, in ranges of offsets. Dead ones are those that the queue keeps itself.
+    ///
+    /// # Errors
+    /// As [`Admin::describe_queue`]; `unsupported` until the upgrade to version 0.6 is finished.
+    pub async fn list_jobs(&self, queue: &str, state: v1::JobState) -> Result<v1::ListJobsResponse, Error> {
+        let mut all = v1::ListJobsResponse::default();
+        loop {
+            let request = v1::ListJobsRequest { queue: queue.to_owned(), state: state.into(), from: all.next.take() };
+            let page = ask!(self, "listing the jobs", Retry::Always, jobs_client.list_jobs(request));
+            let mut page = page.map_err(|error| error.of_version("without lists of jobs").of_read())?;
+            all.jobs.append(&mut page.jobs);
+            all = v1::ListJobsResponse { jobs: all.jobs, hidden: all.hidden + page.hidden, ..page };
+            if all.next.is_none() {
+                return Ok(all);
+            }
+        }
+    }
+
+    /// Retries or discards those of these jobs that are dead, and returns their number. After an error, some may
+    /// have changed, and the call can be repeated.
+    ///
+    /// # Errors
+    /// As [`Admin::list_jobs`].
+    pub async fn change_dead_jobs(
+        &self,
+        queue: &str,
+        change: v1::DeadJobsChange,
+        jobs: &[v1::JobRange],
+    ) -> Result<u64, Error> {
+        let mut changed = 0;
+        for some in jobs.chunks(RANGES_AT_ONCE) {
+            let jobs = some.iter().map(|jobs| v1::JobRange { topic: String::new(), ..jobs.clone() }).collect();
+            let request = v1::ChangeDeadJobsRequest { queue: queue.to_owned(), change: change.into(), jobs };
+            let answer = ask!(self, "changing the dead jobs", Retry::Always, jobs_client.change_dead_jobs(request));
+            changed += answer.map_err(|error| error.of_version("without lists of jobs"))?.changed;
+        }
+        Ok(changed)
     }
 
     async fn ask_for_queue(&self, queue: &str, definition_only: bool) -> Result<v1::DescribeQueueResponse, Error> {

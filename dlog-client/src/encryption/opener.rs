@@ -7,6 +7,7 @@ use super::{Cause, Decryption, ENVELOPE_HEADER, SEAL_HEADER, Unverified, is_own_
 use crate::consumed::ConsumedRecord;
 use bytes::BytesMut;
 use dlog_core::{Offset, Record};
+use dlog_protocol::dead_letter::{self, Origin};
 use std::fmt;
 
 /// Verifies and decrypts a topic's records, for programs that read them by other means than
@@ -78,7 +79,7 @@ impl Opener {
     /// # Errors
     /// The record can't be verified. The opener can go on with the next.
     pub fn open(&mut self, mut found: ConsumedRecord) -> Result<Option<ConsumedRecord>, Unverified> {
-        let Err(cause) = self.decrypt(found.partition, &mut found.record) else {
+        let Err(cause) = self.decrypt_any(found.partition, &mut found.record) else {
             let matches = self.decryption.filter.as_ref().is_none_or(|filter| filter.matches(&found.record));
             return Ok(matches.then_some(found));
         };
@@ -89,7 +90,20 @@ impl Opener {
         Ok(None)
     }
 
-    fn decrypt(&mut self, partition: u32, record: &mut Record) -> Result<(), Cause> {
+    /// A dead letter of a former topic is opened as the job that it was. Jobs die in any order.
+    fn decrypt_any(&mut self, partition: u32, record: &mut Record) -> Result<(), Cause> {
+        let former_names = &self.decryption.former_names;
+        let origin = if former_names.is_empty() { None } else { Origin::of(record) };
+        let Some(origin) = origin.filter(|origin| former_names.iter().any(|name| name.as_str() == origin.topic)) else {
+            return self.decrypt(partition, record, self.checks_order);
+        };
+        dead_letter::strip(record);
+        let opened = self.decrypt(origin.partition, record, false);
+        origin.add_to(record);
+        opened
+    }
+
+    fn decrypt(&mut self, partition: u32, record: &mut Record, checks_order: bool) -> Result<(), Cause> {
         let (envelope, seal) = parts(record)?;
         let is_current = |current: &Current| current.known.partition == partition && current.envelope == envelope;
         if !self.current.as_ref().is_some_and(is_current) {
@@ -101,7 +115,7 @@ impl Opener {
             return Err(Cause::Changed("its value, key or headers don't fit its seal"));
         };
         let history = self.others.histories.get(&partition).copied().unwrap_or_default();
-        if self.checks_order {
+        if checks_order {
             known.count(number, history, self.decryption.allows_gaps)?;
         }
         record.headers.retain(|header| !is_own_header(&header.key));

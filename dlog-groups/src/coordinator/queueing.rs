@@ -5,7 +5,9 @@ use crate::committed_offsets::{self, is_mark};
 use crate::error::GroupError;
 use crate::group::{Caller, Group};
 use crate::machine::{Now, StateView};
-use crate::queue::{Answer, COORDINATOR_BYTES_MAX, Configure, Definition, Queue, Request, Turn};
+use crate::queue::{
+    Answer, COORDINATOR_BYTES_MAX, COORDINATOR_DEAD_RANGES_MAX, Configure, Definition, Queue, Request, Turn,
+};
 use crate::request::{CommittedOffset, Partition, PhaseName};
 use crate::state::{GroupValue, decode_offset, encode_offset, group_key, offset_key, offsets_prefix, partition_of};
 use dlog_core::TopicId;
@@ -51,13 +53,17 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
     fn ask_existing(&mut self, turn: &mut Turn<'_>, request: Request) -> Result<Answer, GroupError> {
         let is_group = self.groups.contains_key(request.queue()) || self.shared.contains_key(request.queue());
         let missing = if is_group { GroupError::NotAQueue } else { GroupError::UnknownGroup };
+        let may_keep_dead = self.may_keep_dead();
         let queue = self.queues.get_mut(request.queue()).ok_or(missing)?;
+        queue.may_keep_dead = may_keep_dead;
         let has_room = self.queue_bytes < COORDINATOR_BYTES_MAX;
         Ok(match request {
             Request::Configure(_) | Request::Define { .. } => Answer::Defined(queue.definition.clone()),
             Request::Status { .. } => Answer::Status(queue.status(turn.now.monotonic, has_room)),
             Request::Seek { queue: name, topics, positions } => seek(turn, queue, &name, topics, positions)?,
             Request::Exchange(exchange) => Answer::Exchanged(queue.exchange(turn, exchange, has_room)),
+            Request::Jobs { state, from, .. } => Answer::Jobs(queue.jobs(turn.now.monotonic, state, from)),
+            Request::ChangeDead { change, spans, .. } => Answer::Changed(queue.change_dead(turn, change, &spans)),
             Request::Buried { partition, id, result, .. } => {
                 queue.buried(turn, partition, id, result);
                 Answer::Done
@@ -150,8 +156,17 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
     }
 
     pub(super) fn finish_queues(&mut self, now: Now, pause: Option<Duration>, outcome: &mut Outcome<C>) {
-        self.queues.values_mut().for_each(|queue| queue.finish(&mut turn(now, outcome), pause));
+        let may_keep_dead = self.may_keep_dead();
+        for queue in self.queues.values_mut() {
+            queue.may_keep_dead = may_keep_dead;
+            queue.finish(&mut turn(now, outcome), pause);
+        }
         self.queue_bytes = self.queues.values().map(|queue| queue.bytes).sum();
+        self.dead_ranges = self.queues.values().map(|queue| queue.dead_ranges).sum();
+    }
+
+    fn may_keep_dead(&self) -> bool {
+        self.allows_dead_jobs && self.dead_ranges < COORDINATOR_DEAD_RANGES_MAX
     }
 }
 

@@ -2,8 +2,10 @@
 //! finished.
 
 mod burial;
+mod dead_jobs;
 
 use super::Step;
+use super::dead::Dead;
 use super::exchange::{Lock, Offer, Settlement, Span, Verdict};
 use super::request::Progress;
 use super::runs::{Jobs, Runs};
@@ -20,6 +22,7 @@ use std::time::Duration;
 
 pub(super) struct Ledger {
     pub(super) runs: Runs,
+    pub(super) dead: Dead,
     pub(super) marks: NextValue,
     /// The marks and the start as they were last written.
     saved: (NextValue, u64),
@@ -30,7 +33,13 @@ impl Ledger {
     /// A ledger whose committed offset is `start`.
     pub(super) fn new(partition: Partition, start: u64, marks: Option<NextValue>) -> Ledger {
         let marks = marks.unwrap_or(NextValue { next: start, ..NextValue::default() });
-        Ledger { runs: Runs::new(partition), marks, saved: (marks, start), undertaker: Undertaker::default() }
+        Ledger {
+            runs: Runs::new(partition),
+            dead: Dead::new(partition),
+            marks,
+            saved: (marks, start),
+            undertaker: Undertaker::default(),
+        }
     }
 
     fn start(&self) -> u64 {
@@ -82,11 +91,14 @@ impl Ledger {
             self.marks.next = offset;
         }
         self.save_marks(step);
+        let revived = self.dead.remove(step, self.marks.next..u64::MAX);
+        self.marks.dead = self.marks.dead.saturating_sub(revived);
         self.save_start(step, metadata);
     }
 
     pub(super) fn delete(&mut self, step: &mut Step<'_>) {
         self.forget_jobs(step);
+        self.dead.remove(step, 0..u64::MAX);
         step.changes.push((next_key(step.queue, self.runs.partition), None));
         step.changes.push((offset_key(step.queue, self.runs.partition), None));
     }
@@ -157,9 +169,7 @@ impl Ledger {
     }
 
     fn delay(&mut self, step: &mut Step<'_>, part: Range<u64>, deliveries: u32, delay: Duration) {
-        let length_ms = delay.as_millis() as u64;
-        let state = State::Waiting(Delay { until_ms: step.now.wall_ms.saturating_add_unsigned(length_ms), length_ms });
-        self.runs.replace(step, part, Some(Jobs { deliveries, state, due: step.now.monotonic.plus(delay) }));
+        self.runs.replace(step, part, Some(waiting(step, deliveries, delay)));
     }
 
     fn kill(&mut self, step: &mut Step<'_>, part: Range<u64>, deliveries: u32, reason: &str) {
@@ -167,23 +177,18 @@ impl Ledger {
             let dying = Jobs { deliveries, state: State::Dying(reason.to_owned()), due: MonotonicTime::default() };
             return self.runs.replace(step, part, Some(dying));
         }
-        self.runs.replace(step, part.clone(), None);
-        self.give_up(step, part, Fate::Dead(reason.to_owned()));
+        self.keep_dead(step, part, reason);
     }
 
-    /// Counts and reports jobs that are finished without an accept or a copy.
-    fn give_up(&mut self, step: &mut Step<'_>, offsets: Range<u64>, fate: Fate) {
+    /// Counts and reports unfinished jobs whose records are deleted.
+    fn lose(&mut self, step: &mut Step<'_>, offsets: Range<u64>) {
         if offsets.is_empty() {
             return;
         }
-        if fate == Fate::Lost {
-            self.marks.lost += offsets.end - offsets.start;
-            self.marks.lost_ms = step.now.wall_ms;
-        } else {
-            self.marks.dead += offsets.end - offsets.start;
-        }
+        self.marks.lost += offsets.end - offsets.start;
+        self.marks.lost_ms = step.now.wall_ms;
         let span = Span::new(self.runs.partition, offsets);
-        step.messages.push(Message::GivenUp { queue: step.queue.to_owned(), span, fate });
+        step.messages.push(Message::GivenUp { queue: step.queue.to_owned(), span, fate: Fate::Lost });
     }
 
     /// Finishes the jobs whose records are deleted. A locked one stays, since its worker has the
@@ -196,8 +201,9 @@ impl Ledger {
         gone.push(self.marks.next..log_start);
         self.marks.next = self.marks.next.max(log_start);
         for part in gone {
-            self.give_up(step, part.start..part.end.min(log_start.saturating_sub(offer.hidden)), Fate::Lost);
+            self.lose(step, part.start..part.end.min(log_start.saturating_sub(offer.hidden)));
         }
+        self.drop_dead_below(step, log_start);
     }
 
     /// How many more jobs may be locked.
@@ -273,15 +279,26 @@ impl Ledger {
             start: self.start(),
             next: self.marks.next,
             due,
+            due_for: self.runs.waiting.earliest().filter(|_| due > 0).map(|at| now.since(at)),
             delayed: self.runs.waiting.jobs - due,
             locked: self.runs.locked.jobs,
             dying: self.runs.dying.jobs,
             dead: self.marks.dead,
+            kept: self.dead.jobs,
+            first_kept: self.dead.within(0..u64::MAX).next().map(|range| range.start),
+            dropped: self.marks.dropped,
+            dropped_ms: self.marks.dropped_ms,
             lost: self.marks.lost,
             lost_ms: self.marks.lost_ms,
             trouble: self.undertaker.trouble.clone().filter(|_| self.runs.dying.jobs > 0),
         }
     }
+}
+
+fn waiting(step: &Step<'_>, deliveries: u32, delay: Duration) -> Jobs {
+    let length_ms = delay.as_millis() as u64;
+    let state = State::Waiting(Delay { until_ms: step.now.wall_ms.saturating_add_unsigned(length_ms), length_ms });
+    Jobs { deliveries, state, due: step.now.monotonic.plus(delay) }
 }
 
 fn is_held(jobs: &Jobs, holder: u64) -> bool {

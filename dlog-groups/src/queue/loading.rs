@@ -2,15 +2,15 @@
 //! since that knows the wall time and can complete what was half written.
 
 use super::ledger::Ledger;
-use super::stored::{self, NEXTS, NextValue, RUNS, RunValue};
+use super::stored::{self, DEAD, DeadValue, NEXTS, NextValue, RUNS, RunValue};
 use super::{Queue, Turn};
 use crate::machine::StateView;
 use crate::request::Partition;
 use prost::Message as _;
 use std::collections::BTreeMap;
 
-/// By partition and first offset.
-type StoredRuns = BTreeMap<Partition, BTreeMap<u64, RunValue>>;
+/// The runs and the dead jobs of each partition, by first offset.
+type StoredRuns = BTreeMap<Partition, (BTreeMap<u64, RunValue>, BTreeMap<u64, DeadValue>)>;
 
 pub(crate) struct Stored {
     queues: BTreeMap<String, (Queue, StoredRuns)>,
@@ -39,9 +39,17 @@ impl Stored {
         }
         for (key, value) in state.scan(RUNS) {
             let run = RunValue::decode(value).ok().filter(|run| run.state.is_some());
-            let ((name, partition, first), run) = stored::run_of(&key).zip(run).ok_or("the jobs of a queue")?;
+            let ((name, partition, first), run) = stored::range_of(RUNS, &key).zip(run).ok_or("the jobs of a queue")?;
             match queues.get_mut(name) {
-                Some((_, runs)) => _ = runs.entry(partition).or_default().insert(first, run),
+                Some((_, runs)) => _ = runs.entry(partition).or_default().0.insert(first, run),
+                None => orphans.push(key.to_vec()),
+            }
+        }
+        for (key, value) in state.scan(DEAD) {
+            let ((name, partition, first), dead) =
+                stored::range_of(DEAD, &key).zip(DeadValue::decode(value).ok()).ok_or("the dead jobs of a queue")?;
+            match queues.get_mut(name) {
+                Some((_, runs)) => _ = runs.entry(partition).or_default().1.insert(first, dead),
                 None => orphans.push(key.to_vec()),
             }
         }
@@ -52,8 +60,11 @@ impl Stored {
         turn.changes.extend(self.orphans.into_iter().map(|key| (key, None)));
         let mut queues = BTreeMap::new();
         for (name, (mut queue, runs)) in self.queues {
-            for (partition, runs) in runs {
-                queue.with(turn, partition, |ledger, step| ledger.runs.load(step, runs, ledger.marks.next));
+            for (partition, (runs, dead)) in runs {
+                queue.with(turn, partition, |ledger, step| {
+                    ledger.runs.load(step, runs, ledger.marks.next);
+                    ledger.load_dead(step, dead);
+                });
             }
             queue.touched.extend(queue.ledgers.keys());
             queues.insert(name, queue);

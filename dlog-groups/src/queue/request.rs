@@ -1,10 +1,11 @@
 //! The requests about queues, and their answers.
 
-use super::exchange::{Buried, Exchange, Exchanged, Setter};
+use super::exchange::{Buried, Exchange, Exchanged, Setter, Span};
 use crate::request::{CommittedOffset, Partition};
 use dlog_core::TopicId;
 use dlog_core::queue::Settings;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Request {
@@ -24,6 +25,18 @@ pub enum Request {
         positions: Vec<(Partition, CommittedOffset)>,
     },
     Exchange(Exchange),
+    /// Answered with [`Answer::Jobs`]: the jobs in a state, from a partition and an offset on.
+    Jobs {
+        queue: String,
+        state: JobState,
+        from: (Partition, u64),
+    },
+    /// Answered with [`Answer::Changed`].
+    ChangeDead {
+        queue: String,
+        change: DeadChange,
+        spans: Vec<Span>,
+    },
     /// The result of a [`Burial`](super::exchange::Burial). It gets no answer itself.
     Buried {
         queue: String,
@@ -49,11 +62,49 @@ impl Request {
             | Request::Status { queue }
             | Request::Seek { queue, .. }
             | Request::Exchange(Exchange { queue, .. })
+            | Request::Jobs { queue, .. }
+            | Request::ChangeDead { queue, .. }
             | Request::Buried { queue, .. }
             | Request::Beat(Beat { queue, .. })
             | Request::Assign { queue, .. } => queue,
         }
     }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum JobState {
+    Locked,
+    Delayed,
+    Dying,
+    /// Only those that the queue keeps itself.
+    Dead,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DeadChange {
+    /// They are ready again, with all their deliveries.
+    Retry,
+    Discard,
+    /// Offsets before the start become dead jobs, as a backup has them.
+    Restore,
+}
+
+/// Neighbouring jobs with the same history.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Listed {
+    pub span: Span,
+    pub deliveries: Option<u32>,
+    /// The time until their lock or delay ends.
+    pub left: Option<Duration>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct JobPage {
+    pub jobs: Vec<Listed>,
+    /// Where the next page begins.
+    pub next: Option<Span>,
+    /// Whether the queue has room for further dead jobs.
+    pub keeps_dead: bool,
 }
 
 /// Creates or alters a queue.
@@ -93,6 +144,9 @@ pub enum Answer {
     Defined(Definition),
     Status(Status),
     Exchanged(Exchanged),
+    Jobs(JobPage),
+    /// The number of jobs.
+    Changed(u64),
     /// To a [`Request::Beat`] of a member that stays: its topics.
     Subscribed {
         topics: BTreeSet<String>,
@@ -132,13 +186,28 @@ pub struct Progress {
     pub next: u64,
     /// The jobs below `next` that a take could get.
     pub due: u64,
+    /// For how long the first of them has been due.
+    pub due_for: Option<Duration>,
     pub delayed: u64,
     pub locked: u64,
     pub dying: u64,
     pub dead: u64,
+    /// The dead jobs that can be retried in place, and the offset of the first.
+    pub kept: u64,
+    pub first_kept: Option<u64>,
+    /// The dead jobs that can't be retried, and when that last grew.
+    pub dropped: u64,
+    pub dropped_ms: i64,
     pub lost: u64,
     /// When jobs were last lost, in milliseconds since the Unix epoch; 0 if never.
     pub lost_ms: i64,
     /// Why the last burial has failed.
     pub trouble: Option<String>,
+}
+
+impl Progress {
+    /// The jobs below `next` that aren't finished.
+    pub fn unfinished(&self) -> u64 {
+        self.due + self.delayed + self.locked + self.dying
+    }
 }

@@ -5,6 +5,7 @@
 //! | `queue/` and the name | [`QueueValue`] |
 //! | `next/`, and then as `position/` | [`NextValue`] |
 //! | `run/`, the same, and the run's first offset (u64 BE) | [`RunValue`] |
+//! | `dead/`, and then as `run/`; from level 7 on | [`DeadValue`] |
 
 use super::exchange::Setter;
 use super::request::Definition;
@@ -18,6 +19,7 @@ use std::collections::BTreeMap;
 const QUEUES: &[u8] = b"queue/";
 pub(super) const NEXTS: &[u8] = b"next/";
 pub(super) const RUNS: &[u8] = b"run/";
+pub(super) const DEAD: &[u8] = b"dead/";
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct QueueValue {
@@ -40,6 +42,17 @@ pub(super) struct NextValue {
     pub(super) lost: u64,
     #[prost(int64, tag = "4")]
     pub(super) lost_ms: i64,
+    /// Dead jobs that were neither copied nor kept, or whose records were deleted since.
+    #[prost(uint64, tag = "5")]
+    pub(super) dropped: u64,
+    #[prost(int64, tag = "6")]
+    pub(super) dropped_ms: i64,
+}
+
+#[derive(Clone, Copy, PartialEq, prost::Message)]
+pub(super) struct DeadValue {
+    #[prost(uint64, tag = "1")]
+    pub(super) length: u64,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -93,15 +106,19 @@ pub(super) fn run_key(queue: &str, partition: Partition, first: u64) -> Vec<u8> 
     [RUNS, &offset_key(queue, partition)[OFFSETS.len()..], &first.to_be_bytes()].concat()
 }
 
+pub(super) fn dead_key(queue: &str, partition: Partition, first: u64) -> Vec<u8> {
+    [DEAD, &run_key(queue, partition, first)[RUNS.len()..]].concat()
+}
+
 /// The queue and the partition in the key of a [`NextValue`].
 pub(super) fn next_of(key: &[u8]) -> Option<(&str, Partition)> {
     let (queue, rest) = split_name(key.strip_prefix(NEXTS)?)?;
     Some((queue, partition_of(rest)?))
 }
 
-/// The queue, the partition and the first offset in a run's key.
-pub(super) fn run_of(key: &[u8]) -> Option<(&str, Partition, u64)> {
-    let (queue, rest) = split_name(key.strip_prefix(RUNS)?)?;
+/// The queue, the partition and the first offset in a key that begins with [`RUNS`] or [`DEAD`].
+pub(super) fn range_of<'a>(prefix: &[u8], key: &'a [u8]) -> Option<(&'a str, Partition, u64)> {
+    let (queue, rest) = split_name(key.strip_prefix(prefix)?)?;
     let (rest, first) = rest.split_last_chunk()?;
     Some((queue, partition_of(rest)?, u64::from_be_bytes(*first)))
 }

@@ -149,8 +149,17 @@ fn groups(samples: &mut Samples, context: &NodeContext) {
 }
 
 fn jobs(samples: &mut Samples, context: &NodeContext) {
-    for described in context.groups.queues().iter().take(GROUP_LAGS_MAX) {
-        let (Some(definition), Some(jobs)) = (&described.definition, described.jobs) else { continue };
+    for measured in context.groups.queues().iter().take(GROUP_LAGS_MAX) {
+        let (Some(definition), Some(jobs)) = (&measured.described.definition, measured.described.jobs) else {
+            continue;
+        };
+        let of_queue = || vec![("queue", definition.queue.clone())];
+        samples.add(families::QUEUE_DEAD_KEPT, of_queue(), Value::Whole(measured.kept));
+        samples.add(families::QUEUE_DEAD_DROPPED, of_queue(), Value::Whole(measured.dropped));
+        if jobs.ready.is_some() {
+            let age_ms = measured.ready_since_ms.map_or(0, |since| wall_clock().0.saturating_sub(since).max(0));
+            samples.add(families::QUEUE_OLDEST_READY, of_queue(), Value::Real(age_ms as f64 / 1000.0));
+        }
         let known = [
             ("locked", jobs.locked),
             ("delayed", jobs.delayed),

@@ -4,6 +4,7 @@
 mod calls;
 mod configure;
 pub(super) mod dead_letters;
+mod jobs;
 mod lines;
 mod starts;
 mod take;

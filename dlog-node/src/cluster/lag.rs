@@ -6,6 +6,7 @@ use super::unread::{self, Place};
 use crate::state::context::NodeContext;
 use crate::state::groups::{Groups, TopicLag};
 use dlog_core::{Offset, PartitionIndex, TopicId};
+use dlog_groups::queue::Progress;
 use dlog_groups::request::{CommittedOffset, Listed, Partition};
 use dlog_groups::{Answer, Request, committed_offsets};
 use dlog_protocol::v1::UnreadRecords;
@@ -38,6 +39,11 @@ impl TopicLag {
 /// The committed offsets of each group in each topic.
 type Committed = BTreeMap<(String, TopicId), BTreeMap<PartitionIndex, Offset>>;
 
+/// The states of each queue in the partitions of each topic.
+type Queues = BTreeMap<(String, TopicId), Vec<Progress>>;
+/// A group's topics, and a queue's state in their partitions.
+type Subscription = (BTreeSet<String>, BTreeMap<Partition, Progress>);
+
 /// Measures the lag of all groups that this node coordinates, by group and topic.
 /// [`Groups::lags`](crate::state::groups::Groups::lags) returns the result until the next measurement.
 /// Beside it are the groups whose topics are unknown, so that their sums may be too low.
@@ -46,16 +52,24 @@ pub async fn measure(context: &Arc<NodeContext>) -> (Arc<Vec<TopicLag>>, Vec<Str
     let read = move || committed(states.iter().flat_map(|(_, state)| committed_offsets::of_all_groups(&**state)));
     let mut known = tokio::task::spawn_blocking(read).await.unwrap_or_default();
     let (subscribed, catalogue) = (subscribed(context).await, context.catalogue());
-    let mut unknown = Vec::new();
-    for (group, topics) in subscribed {
-        unknown.extend(topics.is_none().then(|| group.clone()));
-        for info in topics.iter().flatten().filter_map(|name| catalogue.topic_by_name(name)) {
+    let (mut unknown, mut queues) = (Vec::new(), Queues::new());
+    for (group, subscription) in subscribed {
+        let Some((topics, partitions)) = subscription else {
+            unknown.push(group);
+            continue;
+        };
+        for info in topics.iter().filter_map(|name| catalogue.topic_by_name(name)) {
             known.entry((group.clone(), info.topic)).or_default();
+        }
+        // The finished jobs after a queue's start are no lag.
+        for ((topic, index), progress) in partitions {
+            known.entry((group.clone(), topic)).or_default().insert(index, Offset(progress.next));
+            queues.entry((group.clone(), topic)).or_default().push(progress);
         }
     }
     let found = unread::find(context, places(&catalogue, &known)).await;
     // This takes a step for each group and each partition of its topics.
-    let lags = tokio::task::spawn_blocking(move || sum(&catalogue, known, &found));
+    let lags = tokio::task::spawn_blocking(move || sum(&catalogue, known, &queues, &found));
     let lags = Arc::new(lags.await.unwrap_or_default());
     *context.groups.lags.lock().expect("no holder panics") = Arc::clone(&lags);
     (lags, unknown)
@@ -63,19 +77,26 @@ pub async fn measure(context: &Arc<NodeContext>) -> (Arc<Vec<TopicLag>>, Vec<Str
 
 /// Each group with the topics of its members, if it tells them in time. One that hangs in its first
 /// records has committed nothing.
-async fn subscribed(context: &Arc<NodeContext>) -> Vec<(String, Option<BTreeSet<String>>)> {
+async fn subscribed(context: &Arc<NodeContext>) -> Vec<(String, Option<Subscription>)> {
     let mut asked = JoinSet::new();
-    for Listed { group, .. } in
+    for Listed { group, is_queue, .. } in
         Groups::list_here(context, None).await.into_values().flatten().filter(|it| it.members > 0 || it.is_queue)
     {
         let context = Arc::clone(context);
         asked.spawn(async move {
-            let answer = context.ask_group(&group, Request::Describe { group: group.clone() });
-            let topics = match tokio::time::timeout(REPORT_TIMEOUT, answer).await {
-                Ok(Ok(Ok(Answer::Described(described)))) => Some(described.topics()),
-                _ => None,
+            let ask = async {
+                if is_queue {
+                    return super::queues::status(&context, &group)
+                        .await
+                        .map(|it| (it.definition.topics, it.partitions));
+                }
+                match context.ask_group(&group, Request::Describe { group: group.clone() }).await {
+                    Ok(Ok(Answer::Described(described))) => Some((described.topics(), BTreeMap::new())),
+                    _ => None,
+                }
             };
-            (group, topics)
+            let subscription = tokio::time::timeout(REPORT_TIMEOUT, ask).await.ok().flatten();
+            (group, subscription)
         });
     }
     asked.join_all().await
@@ -109,11 +130,23 @@ fn places(catalogue: &Catalogue, committed: &Committed) -> BTreeSet<Place> {
 }
 
 /// Deleted topics are skipped. Their committed offsets expire soon.
-fn sum(catalogue: &Catalogue, committed: Committed, found: &BTreeMap<Place, UnreadRecords>) -> Vec<TopicLag> {
+fn sum(
+    catalogue: &Catalogue,
+    committed: Committed,
+    queues: &Queues,
+    found: &BTreeMap<Place, UnreadRecords>,
+) -> Vec<TopicLag> {
     let mut lags = Vec::new();
     for ((group, topic), offsets) in committed {
         let Some(info) = catalogue.topic(topic) else { continue };
-        let mut lag = TopicLag { group, topic: info.name.to_string(), ..TopicLag::default() };
+        let handed_out = queues.get(&(group.clone(), topic)).map_or(&[][..], Vec::as_slice);
+        let mut lag = TopicLag {
+            group,
+            topic: info.name.to_string(),
+            records: handed_out.iter().map(Progress::unfinished).sum(),
+            since_ms: handed_out.iter().filter_map(|progress| super::queues::ready_since_ms(progress, None)).min(),
+            ..TopicLag::default()
+        };
         for partition in catalogue.partitions_of(topic) {
             let offset = offsets.get(&partition.index).copied();
             lag.add(offset, found.get(&(partition.log, offset.unwrap_or(Offset::ZERO))));
@@ -170,6 +203,6 @@ mod tests {
         let found = places(&catalogue, &known).into_iter().map(|place| (place, unread)).collect();
         let lag =
             |group: &str| TopicLag { group: group.into(), topic: "a".into(), records: 2 + 7, ..TopicLag::default() };
-        assert_eq!(sum(&catalogue, known, &found), [lag("early"), lag("half")]);
+        assert_eq!(sum(&catalogue, known, &Queues::new(), &found), [lag("early"), lag("half")]);
     }
 }

@@ -4,7 +4,7 @@
 use super::unread::{self, Place};
 use crate::base::clock::wall_clock;
 use crate::state::context::NodeContext;
-use crate::state::groups::Groups;
+use crate::state::groups::{Groups, MeasuredQueue};
 use dlog_core::{Offset, text};
 use dlog_groups::queue::exchange::{Exchange, Offer, Span};
 use dlog_groups::queue::{Answer, Definition, Progress, Request, Status};
@@ -17,8 +17,10 @@ use dlog_replication::health::REASONS_PER_CODE_MAX;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// How long health warns of lost jobs. Their count stays.
+/// How long health warns of lost and dropped jobs. Their counts stay.
 const LOSS_SHOWN_MS: i64 = 24 * 3_600_000;
+/// Health warns of a ready job that has waited for so long.
+const BEHIND_AFTER_MS: i64 = 3_600_000;
 
 pub fn definition(queue: &str, Definition { topics, own, .. }: Definition) -> QueueDefinition {
     QueueDefinition { queue: queue.to_owned(), topics: topics.into_iter().collect(), settings: own }
@@ -51,13 +53,20 @@ async fn ask(context: &NodeContext, request: Request) -> Option<Answer> {
     }
 }
 
-async fn status(context: &NodeContext, queue: &str) -> Option<Status> {
+pub async fn status(context: &NodeContext, queue: &str) -> Option<Status> {
     let Answer::Status(status) = ask(context, Request::Status { queue: queue.to_owned() }).await? else { return None };
     Some(status)
 }
 
+/// Since when a partition's oldest ready job has waited: a retry since it became due, and a new one since its time
+/// stamp. `new` is about the records from `progress.next` on.
+pub fn ready_since_ms(progress: &Progress, new: Option<&UnreadRecords>) -> Option<i64> {
+    let due_ms = progress.due_for.map(|waited| wall_clock().0 - waited.as_millis() as i64);
+    due_ms.into_iter().chain(new.and_then(|new| new.since_ms)).min()
+}
+
 /// Describes queues, with the records that the leaders of their partitions have.
-pub async fn survey(context: &Arc<NodeContext>, mut queues: Vec<(String, Status)>) -> Vec<DescribeQueueResponse> {
+pub async fn survey(context: &Arc<NodeContext>, mut queues: Vec<(String, Status)>) -> Vec<MeasuredQueue> {
     let catalogue = context.catalogue();
     let find = async |queues: &[(String, Status)]| {
         let parts = queues.iter().flat_map(|(_, status)| parts(&catalogue, status));
@@ -80,23 +89,25 @@ pub async fn survey(context: &Arc<NodeContext>, mut queues: Vec<(String, Status)
     queues.into_iter().map(|(queue, status)| describe(&queue, parts(&catalogue, &status), status, &found)).collect()
 }
 
-/// An offer that tells a queue of a log start that has passed its own.
+/// An offer that tells a queue of a log start that has passed its own, or a dead job.
 fn overtaken(part: Part, found: &BTreeMap<Place, UnreadRecords>) -> Option<Offer> {
-    let found = found.get(&part.place).filter(|found| found.log_start > part.progress.start)?;
+    let first = part.progress.start.min(part.progress.first_kept.unwrap_or(u64::MAX));
+    let found = found.get(&part.place).filter(|found| found.log_start > first)?;
     let span = Span::new(part.partition, found.log_start..found.log_start);
     Some(Offer { name: part.name, span, stable_end: found.log_start, hidden: found.hidden_below_start })
 }
 
-fn describe(
-    queue: &str,
-    parts: Vec<Part>,
-    status: Status,
-    found: &BTreeMap<Place, UnreadRecords>,
-) -> DescribeQueueResponse {
+fn describe(queue: &str, parts: Vec<Part>, status: Status, found: &BTreeMap<Place, UnreadRecords>) -> MeasuredQueue {
+    let mut measured = MeasuredQueue::default();
     let mut sum = JobCounts { ready: Some(0), ..JobCounts::default() };
     let mut partitions = Vec::new();
     for Part { name, partition, progress, place } in parts {
-        let Progress { start, next, due, delayed, locked, dying, dead, lost, lost_ms, trouble } = progress;
+        measured.kept += progress.kept;
+        measured.dropped += progress.dropped;
+        measured.dropped_ms = measured.dropped_ms.max(progress.dropped_ms);
+        let since_ms = ready_since_ms(&progress, found.get(&place));
+        measured.ready_since_ms = measured.ready_since_ms.into_iter().chain(since_ms).min();
+        let Progress { start, next, due, delayed, locked, dying, dead, lost, lost_ms, trouble, .. } = progress;
         let new = |found: &UnreadRecords| {
             found.high_watermark.saturating_sub(next.max(found.log_start)).saturating_sub(found.removed)
         };
@@ -112,7 +123,9 @@ fn describe(
         partitions.push(QueuePartition { topic: name, partition: partition.1.0, start, next, jobs, trouble, lost_ms });
     }
     let definition = Some(definition(queue, status.definition));
-    DescribeQueueResponse { definition, jobs: Some(sum), partitions, full: status.is_full, hidden_topics: 0 }
+    let described =
+        DescribeQueueResponse { definition, jobs: Some(sum), partitions, full: status.is_full, hidden_topics: 0 };
+    MeasuredQueue { described, ..measured }
 }
 
 /// Surveys all queues here, for [`Groups::queues`].
@@ -131,10 +144,10 @@ type Warning = (&'static str, String, String);
 /// Warnings about the queues here, as last measured.
 pub fn issues(context: &NodeContext) -> Vec<NodeTrouble> {
     let queues = context.groups.queues();
-    let of_kind = |kind: fn(&str, &DescribeQueueResponse) -> Option<Warning>| {
-        let issues = queues.iter().filter_map(move |described| {
-            let queue = &described.definition.as_ref()?.queue;
-            let (code, detail, next) = kind(queue, described)?;
+    let of_kind = |kind: fn(&str, &MeasuredQueue) -> Option<Warning>| {
+        let issues = queues.iter().filter_map(move |measured| {
+            let queue = &measured.described.definition.as_ref()?.queue;
+            let (code, detail, next) = kind(queue, measured)?;
             Some(NodeTrouble {
                 code: code.into(),
                 subject: format!("queue {}", text::escape(queue)),
@@ -145,17 +158,17 @@ pub fn issues(context: &NodeContext) -> Vec<NodeTrouble> {
         });
         issues.take(REASONS_PER_CODE_MAX)
     };
-    of_kind(uncopied).chain(of_kind(full)).chain(of_kind(lost)).collect()
+    [uncopied, full, lost, dropped, dead, behind].into_iter().flat_map(of_kind).collect()
 }
 
-fn uncopied(queue: &str, described: &DescribeQueueResponse) -> Option<Warning> {
+fn uncopied(queue: &str, MeasuredQueue { described, .. }: &MeasuredQueue) -> Option<Warning> {
     let why = &described.partitions.iter().find(|partition| !partition.trouble.is_empty())?.trouble;
     let detail = format!("{} dead jobs can't be copied to its dead-letter topic: {why}", described.jobs?.dying);
     let alter = text::command("dlog queue alter", &[queue], "--dead-letter TOPIC");
     Some(("queue_dead_letters_wait", detail, format!("remove that cause, or choose another topic: {alter}")))
 }
 
-fn full(queue: &str, described: &DescribeQueueResponse) -> Option<Warning> {
+fn full(queue: &str, MeasuredQueue { described, .. }: &MeasuredQueue) -> Option<Warning> {
     let JobCounts { delayed, dying, .. } = described.jobs.filter(|_| described.full)?;
     let detail = format!(
         "it hands out only retries, since its coordinator keeps too many unfinished jobs: {delayed} of its own are delayed, and {dying} dying"
@@ -164,7 +177,7 @@ fn full(queue: &str, described: &DescribeQueueResponse) -> Option<Warning> {
     Some(("queue_full", detail, format!("find out why jobs fail, and let workers finish them; {describe} counts them")))
 }
 
-fn lost(_: &str, described: &DescribeQueueResponse) -> Option<Warning> {
+fn lost(_: &str, MeasuredQueue { described, .. }: &MeasuredQueue) -> Option<Warning> {
     let since_ms = wall_clock().0 - LOSS_SHOWN_MS;
     let topic = &described.partitions.iter().find(|partition| partition.lost_ms > since_ms)?.topic;
     let detail = format!(
@@ -173,4 +186,33 @@ fn lost(_: &str, described: &DescribeQueueResponse) -> Option<Warning> {
     );
     let next = "add workers, increase the retention, or set retention.discard=new; this warning ends a day after the last loss";
     Some(("queue_lost_jobs", detail, next.to_owned()))
+}
+
+fn dropped(queue: &str, measured: &MeasuredQueue) -> Option<Warning> {
+    if measured.dropped_ms <= wall_clock().0 - LOSS_SHOWN_MS {
+        return None;
+    }
+    let detail = format!(
+        "{} dead jobs can't be retried: their records were deleted, it had no room for them, or the upgrade to 0.6 wasn't finished",
+        measured.dropped
+    );
+    let alter = text::command("dlog queue alter", &[queue], "--dead-letter TOPIC");
+    Some((
+        "queue_dropped_jobs",
+        detail,
+        format!("{alter} copies all later ones; this warning ends a day after the last"),
+    ))
+}
+
+fn dead(queue: &str, measured: &MeasuredQueue) -> Option<Warning> {
+    let detail = format!("it has {} dead jobs", Some(measured.kept).filter(|kept| *kept > 0)?);
+    let [retry, discard] = ["dlog queue retry", "dlog queue discard"].map(|it| text::command(it, &[queue], "--dead"));
+    Some(("queue_dead_jobs", detail, format!("remove the cause, and run {retry}; or give them up with {discard}")))
+}
+
+fn behind(queue: &str, measured: &MeasuredQueue) -> Option<Warning> {
+    let age_ms = Some(wall_clock().0.saturating_sub(measured.ready_since_ms?)).filter(|age| *age > BEHIND_AFTER_MS)?;
+    let detail = format!("its oldest ready job is {} minutes old", age_ms / 60_000);
+    let describe = text::command("dlog queue describe", &[queue], "");
+    Some(("queue_behind", detail, format!("start or add workers; {describe} counts the jobs")))
 }

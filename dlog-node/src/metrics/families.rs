@@ -86,6 +86,9 @@ families! {
     GROUP_LAG_SECONDS = Gauge "dlog_group_lag_seconds", "Age of the oldest batch that a consumer group has yet to read in a topic.";
     GROUP_LOST = Gauge "dlog_group_lost_records", "Records of a topic that were deleted before a consumer group read them.";
     QUEUE_JOBS = Gauge "dlog_queue_jobs", "Jobs of a queue, by state: ready, locked, delayed, dying, dead or lost.";
+    QUEUE_DEAD_KEPT = Gauge "dlog_queue_dead_jobs_kept", "Dead jobs that a queue keeps itself, and that can be retried.";
+    QUEUE_DEAD_DROPPED = Gauge "dlog_queue_dead_jobs_dropped", "Dead jobs of a queue that can't be retried.";
+    QUEUE_OLDEST_READY = Gauge "dlog_queue_oldest_ready_seconds", "Age of a queue's oldest ready job; 0 if it has none.";
     MIRROR_AGE = Gauge "dlog_mirror_age_seconds", "Time since a mirrored topic last had all records of its source, or else since it was created.";
     MIRROR_LOST = Gauge "dlog_mirror_lost_offsets", "Offsets that the mirror of a topic has passed without copying them.";
     TRANSACTIONS = Counter "dlog_transactions", "Transactions that coordinators on this node have decided, by result.";

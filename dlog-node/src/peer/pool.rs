@@ -9,6 +9,7 @@ use dlog_protocol::services;
 use dlog_protocol::status::from_status;
 use dlog_protocol::tls::{self, TlsClient};
 use dlog_protocol::v1::groups_client::GroupsClient;
+use dlog_protocol::v1::jobs_client::JobsClient;
 use dlog_protocol::v1::members_client::MembersClient;
 use dlog_protocol::v1::peer_client::PeerClient;
 use dlog_protocol::v1::queue_peer_client::QueuePeerClient;
@@ -116,6 +117,14 @@ impl PeerPool {
     /// `unavailable` if its address is unknown.
     pub fn queues(&self, node: NodeId) -> Result<QueuesClient<Channel>, ErrorDetail> {
         self.channel(node).map(services::queues_client)
+    }
+
+    /// The calls about single jobs at `node`.
+    ///
+    /// # Errors
+    /// `unavailable` if its address is unknown.
+    pub fn jobs(&self, node: NodeId) -> Result<JobsClient<Channel>, ErrorDetail> {
+        self.channel(node).map(services::jobs_client)
     }
 
     /// The calls that takes and dead letters make at `node`.

@@ -27,7 +27,7 @@ pub struct Groups {
     pub(crate) caught_up: Mutex<BTreeMap<LogId, Term>>,
     pub(crate) lags: Mutex<Arc<Vec<TopicLag>>>,
     pub(crate) busy: Mutex<Arc<Vec<Described>>>,
-    pub(crate) described_queues: Mutex<Arc<Vec<DescribeQueueResponse>>>,
+    pub(crate) described_queues: Mutex<Arc<Vec<MeasuredQueue>>>,
     took_over: watch::Sender<MonotonicTime>,
     led: Arc<lists::Led>,
 }
@@ -45,6 +45,19 @@ pub struct TopicLag {
     pub lost: u64,
     /// Whether some partitions are missing in the numbers, because their leaders didn't answer.
     pub is_partial: bool,
+}
+
+/// A queue's description, and what only metrics and health show.
+#[derive(Clone, Debug, Default)]
+pub struct MeasuredQueue {
+    pub described: DescribeQueueResponse,
+    /// The dead jobs that can be retried in place.
+    pub kept: u64,
+    /// The dead jobs that can't be retried, and when that last grew.
+    pub dropped: u64,
+    pub dropped_ms: i64,
+    /// Since when the oldest ready job has waited, in milliseconds since the Unix epoch.
+    pub ready_since_ms: Option<i64>,
 }
 
 /// The log of the coordinator with this number.
@@ -65,7 +78,7 @@ impl Groups {
     }
 
     /// The work queues that this node coordinates, as last measured.
-    pub fn queues(&self) -> Arc<Vec<DescribeQueueResponse>> {
+    pub fn queues(&self) -> Arc<Vec<MeasuredQueue>> {
         Arc::clone(&self.described_queues.lock().expect("no holder panics"))
     }
 

@@ -34,6 +34,7 @@ use dlog_protocol::v1::admin_server::AdminServer;
 use dlog_protocol::v1::cluster_server::ClusterServer;
 use dlog_protocol::v1::groups_server::GroupsServer;
 use dlog_protocol::v1::ids_server::IdsServer;
+use dlog_protocol::v1::jobs_server::SERVICE_NAME as JOBS;
 use dlog_protocol::v1::kv_server::SERVICE_NAME as KV;
 use dlog_protocol::v1::members_server::{MembersServer, SERVICE_NAME as MEMBERS};
 use dlog_protocol::v1::queues_server::SERVICE_NAME as QUEUES;
@@ -199,6 +200,7 @@ impl Services {
         let Ok(response) = match (service_of(head.uri.path()), method_of(head)) {
             (<AdminServer<AdminService> as NamedService>::NAME, _) => self.admin.clone().call(request(message)),
             (QUEUES, _) => services::queues_server(QueuesService(Arc::clone(&self.queues))).call(request(message)),
+            (JOBS, _) => services::jobs_server(QueuesService(Arc::clone(&self.queues))).call(request(message)),
             (MEMBERS, _) => self.members.clone().call(request(message)),
             (<GroupsServer<GroupsService> as NamedService>::NAME, _) => self.groups.clone().call(request(message)),
             (<TransactionsServer<TransactionsService> as NamedService>::NAME, _) => {

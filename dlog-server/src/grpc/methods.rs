@@ -43,6 +43,7 @@ pub(crate) fn entry(path: &str) -> Option<Entry> {
         ("dlog.v1.Defaults", "AlterDefaults") => Entry::Role(Permission::OPERATOR),
         ("dlog.v1.Copies", "Copy" | "NoteCopies" | "DescribeCopies") => Entry::Login,
         ("dlog.v1.Queues", "Configure" | "Describe" | "Take" | "Settle" | "ListLocal") => Entry::Login,
+        ("dlog.v1.Jobs", "ListJobs" | "ChangeDeadJobs") => Entry::Login,
         ("dlog.v1.Ids", "Next") => Entry::KnownLogin,
         ("dlog.v1.Security", "WhoAmI") => Entry::Login,
         ("dlog.v1.Security", "DescribeAccess" | "Audit") => Entry::Role(Permission::ADMIN),
@@ -80,7 +81,7 @@ pub fn service_of(path: &str) -> &str {
 }
 
 /// The names under which the services report their health.
-pub const SERVICES: [&str; 13] = [
+pub const SERVICES: [&str; 14] = [
     v1::log_server::SERVICE_NAME,
     v1::admin_server::SERVICE_NAME,
     v1::cluster_server::SERVICE_NAME,
@@ -93,6 +94,7 @@ pub const SERVICES: [&str; 13] = [
     v1::defaults_server::SERVICE_NAME,
     v1::replicas_server::SERVICE_NAME,
     v1::queues_server::SERVICE_NAME,
+    v1::jobs_server::SERVICE_NAME,
     v1::security_server::SERVICE_NAME,
 ];
 
@@ -116,6 +118,7 @@ mod tests {
             "Defaults",
             "Replicas",
             "Queues",
+            "Jobs",
             "Security",
         ];
         assert_eq!(SERVICES.map(String::from), names.map(|name| format!("dlog.v1.{name}")));

@@ -13,7 +13,9 @@ use dlog_node::api::transactions::service::TransactionApi;
 use dlog_node::auth::Caller;
 use dlog_protocol::services;
 use dlog_protocol::v1::peer_server::PeerServer;
-use dlog_protocol::v1::{groups_server, members_server, queue_peer_server, queues_server, transactions_server};
+use dlog_protocol::v1::{
+    groups_server, jobs_server, members_server, queue_peer_server, queues_server, transactions_server,
+};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -46,6 +48,9 @@ impl PeerRoutes {
             }),
             queues_server::SERVICE_NAME => {
                 self.api.queues().map(|queues| services::queues_server(QueuesService(queues)).call(request))
+            }
+            jobs_server::SERVICE_NAME => {
+                self.api.queues().map(|queues| services::jobs_server(QueuesService(queues)).call(request))
             }
             queue_peer_server::SERVICE_NAME => {
                 self.api.queues().map(|queues| services::queue_peer_server(QueuesService(queues)).call(request))

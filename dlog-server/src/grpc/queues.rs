@@ -1,9 +1,10 @@
-//! The services `Queues` and `QueuePeer`.
+//! The services `Queues`, `Jobs` and `QueuePeer`.
 
 use super::callers::caller;
 use super::status::respond;
 use dlog_core::error::ErrorDetail;
 use dlog_node::api::queues::QueueApi;
+use dlog_protocol::v1::jobs_server::Jobs;
 use dlog_protocol::v1::queue_peer_server::QueuePeer;
 use dlog_protocol::v1::queues_server::Queues;
 use dlog_protocol::{ClusterId, v1};
@@ -52,6 +53,20 @@ impl Queues for QueuesService {
 
     async fn list_local(&self, request: Request<v1::ListLocalQueuesRequest>) -> Answer<v1::ListLocalQueuesResponse> {
         respond(self.0.context(), self.0.list_local(&caller(&request), request.into_inner()).await)
+    }
+}
+
+#[tonic::async_trait]
+impl Jobs for QueuesService {
+    async fn list_jobs(&self, request: Request<v1::ListJobsRequest>) -> Answer<v1::ListJobsResponse> {
+        respond(self.0.context(), self.0.list_jobs(&caller(&request), request.into_inner()).await)
+    }
+
+    async fn change_dead_jobs(
+        &self,
+        request: Request<v1::ChangeDeadJobsRequest>,
+    ) -> Answer<v1::ChangeDeadJobsResponse> {
+        respond(self.0.context(), self.0.change_dead_jobs(&caller(&request), request.into_inner()).await)
     }
 }
 

@@ -1,9 +1,11 @@
 //! `dlog queue`: work queues, in which any number of workers share the records of topics.
 
+mod dead;
 mod jobs;
+mod letters;
 mod work;
 
-use super::args::ShowArgs;
+use super::args::{Confirm, ShowArgs};
 use super::each::{self, each};
 use super::{ClientArgs, Output, group, queue_losses, runtime};
 use crate::format::exit::{Exit, ExitError};
@@ -44,7 +46,7 @@ pub enum QueueCommand {
         #[arg(long, value_name = "DURATION", value_parser = units::duration)]
         delay: Option<Duration>,
     },
-    /// Declare jobs dead, so that they go to the dead-letter topic
+    /// Declare jobs dead, so that they come again only by `retry`
     Reject {
         #[command(flatten)]
         receipts: jobs::Receipts,
@@ -54,6 +56,17 @@ pub enum QueueCommand {
     },
     /// Start the locks of jobs again
     Renew(jobs::Receipts),
+    /// List the jobs that are dead, delayed or locked
+    Jobs(dead::JobsArgs),
+    /// Give dead jobs fresh deliveries, in place or from the dead-letter topic
+    Retry(dead::DeadArgs),
+    /// Give up the dead jobs that a queue keeps itself
+    Discard {
+        #[command(flatten)]
+        dead: dead::DeadArgs,
+        #[command(flatten)]
+        confirm: Confirm,
+    },
     /// Move the start of a queue that has no locked jobs: forward to skip jobs, or back to repeat them
     Seek(group::SeekArgs),
     /// Delete queues, or take topics out of them; records are not affected
@@ -132,6 +145,9 @@ pub fn run(command: QueueCommand) -> anyhow::Result<Exit> {
         QueueCommand::Seek(args) => group::run_for(group::GroupCommand::Seek(args), group::Kind::Queue),
         QueueCommand::Delete(args) => group::run_for(group::GroupCommand::Delete(args), group::Kind::Queue),
         QueueCommand::Describe(args) => runtime::run_until_interrupted(describe(args)),
+        QueueCommand::Jobs(args) => runtime::run_until_interrupted(dead::list(args)),
+        QueueCommand::Retry(args) => dead::retry(&args),
+        QueueCommand::Discard { dead, confirm } => dead::discard(&dead, confirm),
         QueueCommand::Work(args) => runtime::run(work::work(args)),
         QueueCommand::Take(args) => runtime::run_until_interrupted(jobs::take(args)),
         QueueCommand::Accept(receipts) => receipts.settle(&Verdict::Accept),
@@ -199,7 +215,10 @@ fn change(args: &ChangeArgs, mode: v1::QueueMode) -> anyhow::Result<Exit> {
                 out::note(queue_losses::of_replaced_jobs(queue, topic));
             }
         }
-        if mode == v1::QueueMode::Create && args.dead_letter.as_deref().unwrap_or_default().is_empty() {
+        // Until the upgrade is finished, only a topic keeps dead jobs.
+        if args.dead_letter.as_deref().map_or(mode == v1::QueueMode::Create, str::is_empty)
+            && !admin.list_jobs(queue, v1::JobState::Dying).await.is_ok_and(|listed| listed.keeps_dead)
+        {
             let alter = text::command("dlog queue alter", &[queue], "--dead-letter TOPIC");
             out::note(format!("warning: jobs that keep failing will be dropped; `{alter}` keeps them"));
         }

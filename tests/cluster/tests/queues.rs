@@ -2,6 +2,7 @@
 
 mod commands;
 mod copies;
+mod dead_jobs;
 mod dead_letters;
 mod logs;
 mod losses;

@@ -1,5 +1,6 @@
 //! Queues, from the side of the nodes that serve their workers.
 
+mod dead;
 mod model;
 mod sizes;
 

@@ -2,7 +2,7 @@
 //! copies.
 
 use super::Ledger;
-use crate::message::{Fate, Message};
+use crate::message::Message;
 use crate::queue::Step;
 use crate::queue::exchange::{Burial, Buried, Dying, Span};
 use crate::queue::stored::State;
@@ -85,7 +85,7 @@ impl Ledger {
         let parts = sent.into_iter().flat_map(|offsets| self.runs.within(offsets.start..offsets.end.min(below)));
         for part in Vec::from_iter(parts.map(|(part, _)| part)) {
             self.runs.replace(step, part.clone(), None);
-            self.give_up(step, part.start..part.end.min(log_start), Fate::Lost);
+            self.lose(step, part.start..part.end.min(log_start));
         }
     }
 }

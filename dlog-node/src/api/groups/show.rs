@@ -2,12 +2,13 @@
 
 use super::gathering::Part;
 use super::{GroupApi, assignment, committed_offsets, unexpected};
-use crate::cluster::{lag, unread};
+use crate::cluster::{lag, queues, unread};
 use crate::state::context::NodeContext;
 use crate::state::groups::Groups;
 use dlog_core::error::ErrorDetail;
 use dlog_core::limits::COORDINATORS;
 use dlog_core::{Offset, TopicId};
+use dlog_groups::queue::Progress;
 use dlog_groups::request::{DescribedMember, Listed, Partition, PhaseName};
 use dlog_groups::{Answer, Request};
 use dlog_protocol::v1::{self, GroupLag, GroupMember, GroupPosition, GroupState, GroupSummary};
@@ -103,7 +104,9 @@ pub(super) async fn describe(
         return Err(unexpected());
     };
     let known = committed_offsets::of_group(service, &group).await?;
-    let (positions, unstarted) = lags(service, known, &described.topics()).await;
+    let status = if described.queue_topics.is_some() { queues::status(&service.context, &group).await } else { None };
+    let jobs = status.map(|status| status.partitions).unwrap_or_default();
+    let (positions, unstarted) = lags(service, known, &described.topics(), &jobs).await;
     let lag = |of: &GroupLag| {
         let offset = of.position.as_ref()?.offset.max(of.log_start?);
         Some(of.high_watermark?.saturating_sub(offset).saturating_sub(of.removed))
@@ -122,11 +125,13 @@ pub(super) async fn describe(
     Ok(v1::DescribeGroupResponse { summary: Some(summary), members, positions, unstarted })
 }
 
-/// The lag in each partition of a group's topics: those with a committed offset, and those without.
+/// The lag in each partition of a group's topics: those with a committed offset, and those without. A queue's finished
+/// `jobs` count as removed.
 async fn lags(
     service: &GroupApi,
     known: Vec<(GroupPosition, Partition, i64)>,
     subscribed: &BTreeSet<String>,
+    jobs: &BTreeMap<Partition, Progress>,
 ) -> (Vec<GroupLag>, Vec<GroupLag>) {
     let catalogue = service.context.catalogue();
     let started: BTreeSet<Partition> = known.iter().map(|(_, partition, _)| *partition).collect();
@@ -142,18 +147,23 @@ async fn lags(
         }
     }
     let place = |(committed_offset, (topic, index), _): &(GroupPosition, Partition, i64)| {
-        Some((catalogue.partition(*topic, *index)?.log, Offset(committed_offset.offset)))
+        let next = jobs.get(&(*topic, *index)).map_or(committed_offset.offset, |progress| progress.next);
+        Some((catalogue.partition(*topic, *index)?.log, Offset(next)))
     };
     let found = unread::find(&service.context, known.iter().chain(&unstarted).filter_map(place).collect()).await;
     let lag = |known: (GroupPosition, Partition, i64)| {
         let unread = place(&known).and_then(|place| found.get(&place));
+        let progress = jobs.get(&known.1);
+        let first = known.0.offset.max(unread.map_or(0, |unread| unread.log_start));
+        let finished = progress.map_or(0, |it| it.next.saturating_sub(first).saturating_sub(it.unfinished()));
         GroupLag {
             position: Some(known.0),
             committed_ms: known.2,
             log_start: unread.map(|unread| unread.log_start),
             high_watermark: unread.map(|unread| unread.high_watermark),
-            unread_since_ms: unread.and_then(|unread| unread.since_ms),
-            removed: unread.map_or(0, |unread| unread.removed),
+            unread_since_ms: progress
+                .map_or(unread.and_then(|it| it.since_ms), |it| queues::ready_since_ms(it, unread)),
+            removed: finished + unread.map_or(0, |unread| unread.removed),
             hidden_below_start: unread.map_or(0, |unread| unread.hidden_below_start),
         }
     };

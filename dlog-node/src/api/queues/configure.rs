@@ -213,7 +213,7 @@ impl QueueApi {
             Answer::Status(status) => {
                 // Added partitions and topics that were made again have jobs too.
                 catalogue_for(self.context(), self.groups.metadata(), &queue, |_| true).await?;
-                survey(self.context(), vec![(queue, status)]).await.pop().ok_or_else(unexpected)
+                survey(self.context(), vec![(queue, status)]).await.pop().map(|it| it.described).ok_or_else(unexpected)
             }
             _ => Err(unexpected()),
         }

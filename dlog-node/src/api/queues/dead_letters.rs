@@ -14,17 +14,16 @@ use bytes::Bytes;
 use dlog_core::batch::decode_records;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::limits::MIB;
-use dlog_core::{BatchBuilder, Codec, Header, LogId, NodeId, Offset, PartitionIndex, Record, TopicId};
+use dlog_core::{BatchBuilder, Codec, LogId, NodeId, Offset, PartitionIndex, Record, TopicId};
 use dlog_groups::message::Fate;
 use dlog_groups::queue::exchange::{Burial, Buried, Dying, Span};
+use dlog_protocol::dead_letter::{NOT_COPIED, Origin};
 use dlog_protocol::v1::{AppendLettersRequest, QueueMessage};
 use dlog_protocol::{Isolation, TopicRef};
 use dlog_replication::catalogue::TopicInfo;
 use std::time::Duration;
 use tokio::time::{Instant, timeout, timeout_at};
 
-/// The beginning of the headers that say where a dead letter is from, as in Kafka.
-const PREFIX: &str = "__dlq.errors.";
 const READ_WITHIN: Duration = Duration::from_secs(4);
 /// Enough for the read and the append, and less than the coordinator waits.
 const BURY_WITHIN: Duration = Duration::from_secs(10);
@@ -49,7 +48,10 @@ pub(in crate::api) fn log_given_up(context: &NodeContext, queue: &str, span: Spa
     let last = span.end - 1;
     match fate {
         Fate::Lost => tracing::warn!(queue, topic, partition, first, last, "jobs are lost: their records were deleted"),
-        Fate::Dead(reason) => {
+        Fate::Dead { reason, is_kept: true } => {
+            tracing::warn!(queue, topic, partition, first, last, reason, "jobs are dead, and can be retried");
+        }
+        Fate::Dead { reason, is_kept: false } => {
             tracing::warn!(queue, topic, partition, first, last, reason, "jobs are dead, and no topic keeps them");
         }
     }
@@ -210,7 +212,7 @@ impl Letters<'_> {
         let fits = |letter: &Record| letter.check().is_ok() && bytes_alone(letter) <= self.bytes_max;
         let letter = whole.filter(fits).unwrap_or_else(|| {
             let empty = Record { value: None, ..Record::new(wall_clock(), Bytes::new()) };
-            self.letter(run, offset, empty, &format!("{}; its record could not be copied", run.reason))
+            self.letter(run, offset, empty, &format!("{}{NOT_COPIED}", run.reason))
         });
         let bytes = self.batch.estimated_bytes_with(&letter);
         if self.bytes >= MIB || bytes > self.bytes_max || self.batch.push(&letter).is_err() {
@@ -223,18 +225,9 @@ impl Letters<'_> {
     }
 
     fn letter(&self, run: &Dying, offset: u64, mut record: Record, message: &str) -> Record {
-        let added = [
-            ("topic", self.topic.to_owned()),
-            ("partition", run.span.index.to_string()),
-            ("offset", offset.to_string()),
-            ("group", self.burial.queue.clone()),
-            ("delivery.count", run.deliveries.to_string()),
-            ("message", message.to_owned()),
-        ];
-        let added = added.map(|(name, value)| Header { key: format!("{PREFIX}{name}"), value: Some(value.into()) });
-        // A job that was sent back has those of its last death.
-        record.headers.retain(|header| added.iter().all(|new| new.key != header.key));
-        record.headers.extend(added);
+        let (topic, queue, message) = (self.topic.to_owned(), self.burial.queue.clone(), message.to_owned());
+        let origin = Origin { topic, partition: run.span.index, offset, queue, deliveries: run.deliveries, message };
+        origin.add_to(&mut record);
         Record { timestamp: wall_clock(), ..record }
     }
 }

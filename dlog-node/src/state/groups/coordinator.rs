@@ -62,6 +62,10 @@ impl Environment for Task {
     fn topic_exists(&self, topic: TopicId) -> bool {
         !self.catalogue.borrow().was_topic_deleted(topic)
     }
+
+    fn allows_dead_jobs(&self) -> bool {
+        self.catalogue.borrow().level() >= dlog_replication::level::LEVEL_OF_DEAD_JOBS
+    }
 }
 
 impl Task {

@@ -269,11 +269,20 @@ impl Archive {
     /// # Errors
     /// As [`BatchReader::records_before`].
     pub fn records_before(&self, topic: &str, has: Extent, offset: u64) -> anyhow::Result<u64> {
-        if !has.has_gaps() || offset <= has.first_offset {
-            return Ok(offset.saturating_sub(has.first_offset).min(has.records));
+        Ok(self.records_before_each(topic, has, &[offset])?[0])
+    }
+
+    /// The same for many offsets, which must ascend. The file is read once.
+    ///
+    /// # Errors
+    /// As [`BatchReader::records_before`].
+    pub fn records_before_each(&self, topic: &str, has: Extent, offsets: &[u64]) -> anyhow::Result<Vec<u64>> {
+        if !has.has_gaps() || offsets.last().is_none_or(|last| *last <= has.first_offset) {
+            return Ok(offsets.iter().map(|offset| offset.saturating_sub(has.first_offset).min(has.records)).collect());
         }
         let path = self.partition_path(topic, has.partition);
-        BatchReader::open(&path, Extent::empty(has.partition), has.bytes)?.records_before(offset)
+        let mut reader = BatchReader::open(&path, Extent::empty(has.partition), has.bytes)?;
+        offsets.iter().map(|offset| reader.records_before(*offset)).collect()
     }
 
     pub fn topic_path(&self, topic: &str) -> PathBuf {

@@ -46,6 +46,7 @@ pub fn work(life: &mut Life) {
         life.cluster().wait_in_sync(TOPIC);
     }
     life.note(format!("work on {QUEUE}"));
+    retry_dead(life);
     for offset in offsets_in(&life.jobs, State::Locked) {
         settle(life, offset, State::Ready, Some("release --delay 0s"));
     }
@@ -58,6 +59,20 @@ pub fn work(life: &mut Life) {
         settle(life, offset, state, verb);
     }
     produce(life, 2);
+}
+
+/// Retries the dead jobs if there are several. Until the upgrade is finished, the queue keeps none.
+fn retry_dead(life: &mut Life) {
+    let dead = offsets_in(&life.jobs, State::Dead);
+    let listed = life.user(&format!("queue jobs {QUEUE} --state dead -o json --timeout 60s")).run();
+    let kept = Vec::from_iter(listed.json_lines().iter().map(|job| job["offset"].as_u64().expect("a number") as usize));
+    assert!(dead.len() >= kept.len() && kept.iter().all(|offset| dead.contains(offset)), "{kept:?} of {dead:?}");
+    if kept.len() > 1 {
+        life.user(&format!("queue retry {QUEUE} --dead --timeout 60s")).ok();
+        for offset in kept {
+            life.jobs[offset] = Job { state: State::Ready, deliveries: 0, receipt: String::new() };
+        }
+    }
 }
 
 fn offsets_in(jobs: &[Job], state: State) -> Vec<usize> {

@@ -86,7 +86,7 @@ fn bad_input_changes_nothing() {
         dlog(&cluster, line).expect_code(1).expect_says(&[says]);
     }
     assert_eq!(describe(&cluster), before);
-    ok(&cluster, "queue create readers --topic t").expect_says(&["goes on at the offsets", "dropped"]);
+    ok(&cluster, "queue create readers --topic t").expect_says(&["goes on at the offsets"]);
     assert_eq!(numbers(&ok(&cluster, "queue take readers -n 9").json_lines()), [2]);
     cluster.finish();
 }

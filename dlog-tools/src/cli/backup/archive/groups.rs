@@ -7,7 +7,7 @@ use anyhow::Context;
 use dlog_client::{Admin, Client, ErrorCode, v1};
 use dlog_core::text::escape;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) const FILE: &str = "groups.json";
 
@@ -50,6 +50,9 @@ pub struct CommittedOffset {
     /// For a queue: the most finished jobs after this start. `None` if they weren't counted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub finished: Option<u64>,
+    /// The dead jobs that a queue keeps itself: each first offset, and the one after the last.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub dead: Vec<[u64; 2]>,
 }
 
 impl CommittedOffset {
@@ -88,11 +91,18 @@ async fn of_group(
             definition => Some(definition.with_context(|| format!("can't read queue {}", escape(&group)))?.into()),
         },
     };
+    // A job that is retried or dies while the starts are read is in one of the two lists.
+    let mut dead = dead_jobs(&admin, &group, queue.is_some()).await?;
     let described = match admin.describe_group(&group).await {
         Err(error) if error.code() == ErrorCode::UnknownGroup => return Ok(None),
         described => {
             described.with_context(|| format!("can't read the committed offsets of group {}", escape(&group)))?
         }
+    };
+    dead.extend(dead_jobs(&admin, &group, queue.is_some()).await?);
+    let dead_in = |at: &v1::GroupPosition| {
+        let own = dead.iter().filter(|jobs| jobs.partition == at.partition && jobs.topic == at.topic);
+        BTreeSet::from_iter(own.map(|jobs| [jobs.first, jobs.end])).into_iter().collect()
     };
     let positions = described.positions.into_iter().filter_map(|lag| Some((lag.position?, lag.committed_ms)));
     // Only a restore's warning needs these, so a failure doesn't fail the backup.
@@ -103,6 +113,7 @@ async fn of_group(
     };
     let positions = positions.map(|(at, committed_ms)| CommittedOffset {
         finished: finished(&at),
+        dead: dead_in(&at),
         topic: at.topic,
         topic_id: None,
         partition: at.partition,
@@ -111,6 +122,20 @@ async fn of_group(
         committed_ms: Some(committed_ms),
     });
     Ok(Some(GroupFile { group, positions: positions.collect(), queue }))
+}
+
+async fn dead_jobs(admin: &Admin, group: &str, is_queue: bool) -> anyhow::Result<Vec<v1::JobRange>> {
+    if !is_queue {
+        return Ok(Vec::new());
+    }
+    match admin.list_jobs(group, v1::JobState::Dead).await {
+        Err(error)
+            if matches!(error.code(), ErrorCode::UnknownGroup | ErrorCode::GroupInUse | ErrorCode::Unsupported) =>
+        {
+            Ok(Vec::new())
+        }
+        listed => Ok(listed.with_context(|| format!("can't read the dead jobs of queue {}", escape(group)))?.jobs),
+    }
 }
 
 impl Archive {
@@ -197,6 +222,7 @@ mod tests {
             metadata: String::new(),
             committed_ms: None,
             finished: None,
+            dead: Vec::new(),
         }
     }
 

@@ -262,6 +262,7 @@ fn newest(known: Vec<GroupFile>, local: Vec<LocalPosition>, topics: &BTreeMap<St
                 metadata,
                 committed_ms,
                 finished: None,
+                dead: Vec::new(),
             };
             positions.insert((id, partition), at);
         }
@@ -280,6 +281,7 @@ mod tests {
     fn the_later_commit_wins_even_if_it_went_back() {
         let saved = |partition, topic_id, committed_ms| CommittedOffset {
             finished: None,
+            dead: Vec::new(),
             topic: "t".into(),
             topic_id,
             partition,

@@ -78,6 +78,7 @@ pub async fn restore(
         let plans = queues::joining(&by_name, existing.as_ref());
         count(group, restore_one(client, archive, group, &plans).await?);
         queues::restore(&admin, &group.group, queue, &plans, existing.is_some()).await.with_context(cannot)?;
+        queues::restore_dead_jobs(client, archive, group, &plans, existing.is_some()).await.with_context(cannot)?;
         queues::warn_of_finished_jobs(group, &plans, existing.as_ref());
     }
     Ok(moved)

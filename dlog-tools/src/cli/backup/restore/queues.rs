@@ -1,13 +1,14 @@
 //! Makes the queues of a backup again. Their starts are committed offsets, and are restored before.
 
 use super::plan::TopicPlan;
-use crate::cli::backup::archive::groups::{GroupFile, QueueFile};
+use crate::cli::backup::archive::Archive;
+use crate::cli::backup::archive::groups::{CommittedOffset, GroupFile, QueueFile};
 use crate::format::out;
-use dlog_client::v1::{ConfigureQueueRequest, QueueDefinition};
-use dlog_client::{Admin, Error, ErrorCode};
+use dlog_client::v1::{ConfigureQueueRequest, DeadJobsChange, JobRange, QueueDefinition};
+use dlog_client::{Admin, Client, Error, ErrorCode};
 use dlog_core::queue::settings::{DEAD_LETTER, FROM};
 use dlog_core::text::escape;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The restored topics, by their names in the backup.
 pub type Plans<'a> = BTreeMap<&'a str, &'a TopicPlan>;
@@ -44,6 +45,44 @@ pub fn warn_of_finished_jobs(group: &GroupFile, plans: &Plans<'_>, existing: Opt
              count them"
         )),
     }
+}
+
+/// Gives a queue the dead jobs before its starts. Those after them are redelivered anyway.
+pub async fn restore_dead_jobs(
+    client: &Client,
+    archive: &Archive,
+    group: &GroupFile,
+    plans: &Plans<'_>,
+    has_existed: bool,
+) -> anyhow::Result<()> {
+    let (admin, mut jobs) = (client.admin(), Vec::new());
+    for at in group.positions.iter().filter(|at| !at.dead.is_empty()) {
+        // A queue that was never lost knows better which of them are still dead.
+        let is_needed = |plan: &&&TopicPlan| at.is_in(&plan.topic) && !(plan.is_original && has_existed);
+        let Some(plan) = plans.get(at.topic.as_str()).filter(is_needed) else { continue };
+        let (topic_id, partition) = (admin.topic_id(&plan.name).await?.0, at.partition);
+        let ranges = tokio::task::block_in_place(|| restored_ranges(archive, plan, at))?;
+        let ranges = ranges.into_iter().filter(|[first, end]| first < end);
+        jobs.extend(ranges.map(|[first, end]| JobRange { topic_id, partition, first, end, ..JobRange::default() }));
+    }
+    match admin.change_dead_jobs(&group.group, DeadJobsChange::Restore, &jobs).await {
+        Err(error) if matches!(error.code(), ErrorCode::Unsupported | ErrorCode::GroupInUse) => {
+            out::note(format!("warning: the dead jobs of queue {} were not restored: {error}", escape(&group.group)));
+            Ok(())
+        }
+        restored => Ok(restored.map(drop)?),
+    }
+}
+
+/// The offsets that a partition's dead jobs have after the restore.
+fn restored_ranges(archive: &Archive, plan: &TopicPlan, at: &CommittedOffset) -> anyhow::Result<Vec<[u64; 2]>> {
+    let Some(has) = plan.topic.partitions.get(at.partition as usize) else { return Ok(Vec::new()) };
+    if plan.is_original || plan.keeps_offsets {
+        return Ok(at.dead.clone());
+    }
+    let saved = Vec::from_iter(BTreeSet::from_iter(at.dead.iter().flatten().copied()));
+    let restored = BTreeMap::from_iter(saved.iter().zip(archive.records_before_each(&at.topic, *has, &saved)?));
+    Ok(at.dead.iter().map(|range| range.map(|offset| restored[&offset])).collect())
 }
 
 /// Creates a queue, or adds the restored topics to one that `exists`, whose settings then stay.

@@ -1,0 +1,101 @@
+//! [`Dead`]: the offsets of one partition's dead jobs, for a queue without a dead-letter topic.
+//!
+//! The driver may commit any prefix of a step's changes. Each prefix here has more dead jobs than the whole, never
+//! fewer, and its ranges may overlap.
+
+use super::Step;
+use super::stored::{DeadValue, dead_key};
+use crate::request::Partition;
+use prost::Message as _;
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+/// Invariants: no ranges touch; `jobs` is the sum of their lengths.
+pub(super) struct Dead {
+    partition: Partition,
+    /// By first offset, the offset after the last.
+    ranges: BTreeMap<u64, u64>,
+    pub(super) jobs: u64,
+}
+
+impl Dead {
+    pub(super) fn new(partition: Partition) -> Dead {
+        Dead { partition, ranges: BTreeMap::new(), jobs: 0 }
+    }
+
+    /// Takes the stored ranges, and joins those that a half-written step has left overlapping.
+    pub(super) fn load(&mut self, step: &mut Step<'_>, stored: BTreeMap<u64, DeadValue>) {
+        for (first, DeadValue { length }) in stored {
+            if self.ranges.last_key_value().is_some_and(|(_, end)| *end >= first) {
+                self.insert(step, first..first + length);
+                step.changes.push((dead_key(step.queue, self.partition, first), None));
+            } else {
+                self.link(first..first + length);
+            }
+        }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.ranges.len()
+    }
+
+    /// The parts of ranges that lie in `offsets`, in order.
+    pub(super) fn within(&self, offsets: Range<u64>) -> impl Iterator<Item = Range<u64>> {
+        let parts = self.touching(offsets.clone()).map(move |it| it.start.max(offsets.start)..it.end.min(offsets.end));
+        parts.filter(|part| !part.is_empty())
+    }
+
+    fn touching(&self, offsets: Range<u64>) -> impl Iterator<Item = Range<u64>> {
+        let from = self.ranges.range(..=offsets.start).next_back().map_or(offsets.start, |(first, _)| *first);
+        let ranges = self.ranges.range(from..=offsets.end.max(from)).map(|(first, end)| *first..*end);
+        ranges.filter(move |range| range.end >= offsets.start)
+    }
+
+    /// Returns how many of the offsets are new.
+    pub(super) fn insert(&mut self, step: &mut Step<'_>, offsets: Range<u64>) -> u64 {
+        if offsets.is_empty() {
+            return 0;
+        }
+        let (before, joined) = (self.jobs, Vec::from_iter(self.touching(offsets.clone())));
+        joined.iter().for_each(|range| self.unlink(range));
+        let whole = joined.iter().fold(offsets, |whole, it| whole.start.min(it.start)..whole.end.max(it.end));
+        self.put(step, whole.clone());
+        let others = joined.iter().filter(|range| range.start != whole.start);
+        step.changes.extend(others.map(|range| (dead_key(step.queue, self.partition, range.start), None)));
+        self.jobs - before
+    }
+
+    /// Returns how many of the offsets were there.
+    pub(super) fn remove(&mut self, step: &mut Step<'_>, offsets: Range<u64>) -> u64 {
+        let before = self.jobs;
+        let overlaps = |range: &Range<u64>| range.start.max(offsets.start) < range.end.min(offsets.end);
+        for range in Vec::from_iter(self.touching(offsets.clone()).filter(overlaps)) {
+            self.unlink(&range);
+            if offsets.end < range.end {
+                self.put(step, offsets.end..range.end);
+            }
+            if range.start < offsets.start {
+                self.put(step, range.start..offsets.start);
+            } else {
+                step.changes.push((dead_key(step.queue, self.partition, range.start), None));
+            }
+        }
+        before - self.jobs
+    }
+
+    fn put(&mut self, step: &mut Step<'_>, range: Range<u64>) {
+        let value = DeadValue { length: range.end - range.start };
+        step.changes.push((dead_key(step.queue, self.partition, range.start), Some(value.encode_to_vec())));
+        self.link(range);
+    }
+
+    fn link(&mut self, range: Range<u64>) {
+        self.jobs += range.end - range.start;
+        self.ranges.insert(range.start, range.end);
+    }
+
+    fn unlink(&mut self, range: &Range<u64>) {
+        self.jobs -= range.end - range.start;
+        self.ranges.remove(&range.start);
+    }
+}

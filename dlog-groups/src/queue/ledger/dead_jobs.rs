@@ -1,0 +1,103 @@
+//! Keeps, lists and retries the dead jobs that no topic gets. They are finished, so they hold no start.
+
+use super::Ledger;
+use crate::message::{Fate, Message};
+use crate::queue::Step;
+use crate::queue::exchange::Span;
+use crate::queue::request::{DeadChange, JobState, Listed};
+use crate::queue::stored::{DeadValue, State};
+use dlog_core::MonotonicTime;
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+impl Ledger {
+    /// Follows the loading of the runs. A job that a half-written step has left in both is not dead.
+    pub(in crate::queue) fn load_dead(&mut self, step: &mut Step<'_>, stored: BTreeMap<u64, DeadValue>) {
+        self.dead.load(step, stored);
+        for (part, _) in self.runs.within(0..u64::MAX) {
+            self.dead.remove(step, part);
+        }
+        self.dead.remove(step, self.marks.next..u64::MAX);
+    }
+
+    /// Finishes a part of a run as dead.
+    pub(super) fn keep_dead(&mut self, step: &mut Step<'_>, part: Range<u64>, reason: &str) {
+        self.marks.dead += part.end - part.start;
+        if step.keeps_dead {
+            self.dead.insert(step, part.clone());
+        } else {
+            self.count_dropped(step, part.end - part.start);
+        }
+        self.runs.replace(step, part.clone(), None);
+        let fate = Fate::Dead { reason: reason.to_owned(), is_kept: step.keeps_dead };
+        let span = Span::new(self.runs.partition, part);
+        step.messages.push(Message::GivenUp { queue: step.queue.to_owned(), span, fate });
+    }
+
+    /// Forgets the dead jobs whose records are deleted.
+    pub(super) fn drop_dead_below(&mut self, step: &mut Step<'_>, log_start: u64) {
+        let count = self.dead.remove(step, 0..log_start);
+        self.count_dropped(step, count);
+    }
+
+    fn count_dropped(&mut self, step: &Step<'_>, count: u64) {
+        if count > 0 {
+            self.marks.dropped += count;
+            self.marks.dropped_ms = step.now.wall_ms;
+        }
+    }
+
+    /// Returns the number of jobs that have changed.
+    pub(in crate::queue) fn change_dead(
+        &mut self,
+        step: &mut Step<'_>,
+        offsets: Range<u64>,
+        change: DeadChange,
+    ) -> u64 {
+        match change {
+            DeadChange::Retry => {
+                for part in Vec::from_iter(self.dead.within(offsets.clone())) {
+                    self.runs.put(step, part, super::waiting(step, 0, Duration::ZERO));
+                }
+                let count = self.dead.remove(step, offsets);
+                self.marks.dead = self.marks.dead.saturating_sub(count);
+                count
+            }
+            DeadChange::Discard => self.dead.remove(step, offsets),
+            DeadChange::Restore => {
+                let finished = offsets.start..offsets.end.min(self.start());
+                if !step.keeps_dead {
+                    self.count_dropped(step, finished.end.saturating_sub(finished.start));
+                    return 0;
+                }
+                let count = self.dead.insert(step, finished);
+                self.marks.dead += count;
+                count
+            }
+        }
+    }
+
+    /// The jobs in a state from an offset on, in order.
+    pub(in crate::queue) fn list(
+        &self,
+        wanted: JobState,
+        from: u64,
+        now: MonotonicTime,
+    ) -> impl Iterator<Item = Listed> {
+        let span = move |offsets| Span::new(self.runs.partition, offsets);
+        let range_if = |is_wanted| if is_wanted { from..u64::MAX } else { 0..0 };
+        let dead = self.dead.within(range_if(wanted == JobState::Dead));
+        let dead = dead.map(move |offsets| Listed { span: span(offsets), deliveries: None, left: None });
+        let runs = self.runs.within(range_if(wanted != JobState::Dead)).filter(move |(_, jobs)| match jobs.state {
+            State::Locked(_) => wanted == JobState::Locked,
+            State::Waiting(_) => wanted == JobState::Delayed && jobs.due > now,
+            State::Dying(_) => wanted == JobState::Dying,
+        });
+        dead.chain(runs.map(move |(offsets, jobs)| Listed {
+            span: span(offsets),
+            deliveries: Some(jobs.deliveries),
+            left: (wanted != JobState::Dying).then(|| jobs.due.since(now)),
+        }))
+    }
+}

@@ -1,0 +1,124 @@
+//! Lists jobs, and changes dead ones. Any node forwards these calls to the coordinator's.
+
+use super::QueueApi;
+use crate::api::groups::finding::catalogue_for;
+use crate::api::groups::{forwarded, unexpected};
+use crate::api::lookup;
+use crate::auth::{Caller, Operation};
+use crate::base::errors::invalid_argument;
+use crate::cluster::audit;
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::text::quote;
+use dlog_core::{Offset, TopicId};
+use dlog_groups::queue::exchange::Span;
+use dlog_groups::queue::{Answer, DeadChange, JobState, Listed, PAGE_RANGES_MAX, Request};
+use dlog_protocol::TopicRef;
+use dlog_protocol::v1::{self, DeadJobsChange, JobRange};
+use dlog_replication::level::LEVEL_OF_DEAD_JOBS;
+use std::collections::BTreeSet;
+
+impl QueueApi {
+    /// A page of the jobs in a state, without those of topics that the caller may not see.
+    ///
+    /// # Errors
+    /// `permission_denied`, `invalid_argument`, `unknown_group`, `unsupported`, and those of the coordinator.
+    pub async fn list_jobs(
+        &self,
+        caller: &Caller,
+        request: v1::ListJobsRequest,
+    ) -> Result<v1::ListJobsResponse, ErrorDetail> {
+        self.groups.check(caller, Operation::Describe, &request.queue, [])?;
+        self.check_lists_jobs(&request.queue).await?;
+        let mut page = match self.groups.other_node(&request.queue).await? {
+            Some(node) => {
+                let peers = &self.context().peers;
+                forwarded(peers.jobs(node)?.list_jobs(peers.request(request)).await)?
+            }
+            None => self.list_here(request).await?,
+        };
+        let hidden = page.jobs.extract_if(.., |jobs| !caller.sees_topic(&jobs.topic));
+        page.hidden += hidden.map(|jobs| jobs.end - jobs.first).sum::<u64>();
+        Ok(page)
+    }
+
+    async fn list_here(&self, request: v1::ListJobsRequest) -> Result<v1::ListJobsResponse, ErrorDetail> {
+        let state = match request.state() {
+            v1::JobState::Unspecified => return Err(invalid_argument("the jobs' state is missing or unknown")),
+            v1::JobState::Locked => JobState::Locked,
+            v1::JobState::Delayed => JobState::Delayed,
+            v1::JobState::Dying => JobState::Dying,
+            v1::JobState::Dead => JobState::Dead,
+        };
+        let from = span(&request.from.unwrap_or_default());
+        let catalogue = catalogue_for(self.context(), self.groups.metadata(), &request.queue, |_| false).await?;
+        let asked = Request::Jobs { queue: request.queue, state, from: (from.partition(), from.first) };
+        let Answer::Jobs(page) = self.ask(asked).await? else { return Err(unexpected()) };
+        // The jobs of a deleted topic go soon.
+        let named = |Listed { span, deliveries, left }: Listed| {
+            let topic = catalogue.topic(TopicId(span.topic))?.name.to_string();
+            Some(JobRange { topic, deliveries, left_ms: left.map(|left| left.as_millis() as u64), ..range(span) })
+        };
+        let jobs = page.jobs.into_iter().filter_map(named).collect();
+        Ok(v1::ListJobsResponse { jobs, next: page.next.map(range), hidden: 0, keeps_dead: page.keeps_dead })
+    }
+
+    /// Retries, discards or restores dead jobs. A worker may retry them, since it could also seek back.
+    ///
+    /// # Errors
+    /// As [`QueueApi::list_jobs`], and `unknown_topic`.
+    pub async fn change_dead_jobs(
+        &self,
+        caller: &Caller,
+        request: v1::ChangeDeadJobsRequest,
+    ) -> Result<v1::ChangeDeadJobsResponse, ErrorDetail> {
+        let (change, operation, verb) = match request.change() {
+            DeadJobsChange::Unspecified => return Err(invalid_argument("the change is missing or unknown")),
+            DeadJobsChange::Retry => (DeadChange::Retry, Operation::Read, "retry"),
+            DeadJobsChange::Discard => (DeadChange::Discard, Operation::AlterConfigs, "discard"),
+            DeadJobsChange::Restore => (DeadChange::Restore, Operation::AlterConfigs, "restore"),
+        };
+        self.groups.check(caller, operation, &request.queue, [])?;
+        let is_valid = |jobs: &JobRange| jobs.first < jobs.end && jobs.end <= Offset::MAX.0;
+        if request.jobs.len() > PAGE_RANGES_MAX || !request.jobs.iter().all(is_valid) {
+            return Err(invalid_argument(format!(
+                "give {PAGE_RANGES_MAX} ranges of offsets at most, and no empty one"
+            )));
+        }
+        let catalogue = self.context().catalogue();
+        for topic in BTreeSet::from_iter(request.jobs.iter().map(|jobs| TopicId(jobs.topic_id))) {
+            lookup::check_permission(caller, Operation::Read, &catalogue, &TopicRef::Id(topic))?;
+        }
+        self.check_lists_jobs(&request.queue).await?;
+        let count = request.jobs.iter().fold(0, |sum: u64, jobs| sum.saturating_add(jobs.end - jobs.first));
+        let what = format!("{verb} {count} dead jobs of queue {}", quote(&request.queue));
+        let carry_out = async {
+            if let Some(node) = self.groups.other_node(&request.queue).await? {
+                let peers = &self.context().peers;
+                return forwarded(peers.jobs(node)?.change_dead_jobs(peers.request(request)).await);
+            }
+            let spans = request.jobs.iter().map(span).collect();
+            match self.ask(Request::ChangeDead { queue: request.queue, change, spans }).await? {
+                Answer::Changed(changed) => Ok(v1::ChangeDeadJobsResponse { changed }),
+                _ => Err(unexpected()),
+            }
+        };
+        let what = self.groups.passes_on().then_some(what);
+        audit::record(self.context(), caller, what, carry_out, |answer| answer.changed > 0).await
+    }
+
+    async fn check_lists_jobs(&self, queue: &str) -> Result<(), ErrorDetail> {
+        if !self.groups.metadata().has_level(LEVEL_OF_DEAD_JOBS).await? {
+            let text = "lists of jobs need version 0.6 on all nodes; then run `dlog cluster finish-upgrade`";
+            return Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text));
+        }
+        self.check_may_exist(queue).await
+    }
+}
+
+fn span(jobs: &JobRange) -> Span {
+    Span { topic: jobs.topic_id, index: jobs.partition, first: jobs.first, end: jobs.end }
+}
+
+fn range(Span { topic, index, first, end }: Span) -> JobRange {
+    JobRange { topic_id: topic, partition: index, first, end, ..JobRange::default() }
+}
