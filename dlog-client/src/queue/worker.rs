@@ -19,11 +19,13 @@ use tokio_stream::Stream;
 pub struct WorkerOptions {
     /// The most jobs that are locked for the worker at once: 1 to 1,000, and 1 by default.
     pub jobs: u32,
+    /// Whether the worker takes no other jobs while it has a last delivery, as by default.
+    pub isolates: bool,
 }
 
 impl Default for WorkerOptions {
     fn default() -> WorkerOptions {
-        WorkerOptions { jobs: 1 }
+        WorkerOptions { jobs: 1, isolates: true }
     }
 }
 
@@ -31,7 +33,13 @@ impl WorkerOptions {
     /// These options with another number of [`jobs`](WorkerOptions::jobs).
     #[must_use]
     pub fn with_jobs(self, jobs: u32) -> WorkerOptions {
-        WorkerOptions { jobs }
+        WorkerOptions { jobs, ..self }
+    }
+
+    /// These options for a program that no job can crash: a slow last delivery holds up no others.
+    #[must_use]
+    pub fn without_isolation(self) -> WorkerOptions {
+        WorkerOptions { isolates: false, ..self }
     }
 }
 
@@ -40,7 +48,7 @@ impl WorkerOptions {
 /// when it ends.
 ///
 /// While it has a job's last delivery, it takes no others: a job that kills the program shall not
-/// use up their deliveries too.
+/// use up their deliveries too. [`WorkerOptions::without_isolation`] turns that off.
 #[derive(Debug)]
 pub struct Worker {
     supply: Supply,
@@ -58,6 +66,7 @@ struct Supply {
     places: Arc<Semaphore>,
     /// Held by a fetch, and then by a last delivery.
     turn: Arc<Semaphore>,
+    isolates: bool,
 }
 
 /// A locked job of a [`Worker`]. It dereferences to its [`TakenJob`]. Dropping it releases it.
@@ -85,6 +94,7 @@ impl Queue {
             keeper: Keeper::start(self),
             places: Arc::new(Semaphore::new(options.jobs as usize)),
             turn: Arc::new(Semaphore::new(1)),
+            isolates: options.isolates,
         };
         Ok(Worker { supply, ready: VecDeque::new(), fetching: None, open: watch::Sender::new(()) })
     }
@@ -163,7 +173,7 @@ impl Supply {
         };
         let mut turn = Some(turn);
         let jobs = taken.into_iter().filter_map(|taken| {
-            let permits = (places.split(1)?, turn.take_if(|_| taken.is_last));
+            let permits = (places.split(1)?, turn.take_if(|_| self.isolates && taken.is_last));
             self.keeper.hold(&taken);
             Some(Job { taken, keeper: Arc::clone(&self.keeper), otherwise: Some(Verdict::GiveBack), _permits: permits })
         });

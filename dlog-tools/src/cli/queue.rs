@@ -1,5 +1,6 @@
 //! `dlog queue`: work queues, in which any number of workers share the records of topics.
 
+mod commands;
 mod dead;
 mod jobs;
 mod letters;

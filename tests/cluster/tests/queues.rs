@@ -6,6 +6,7 @@ mod dead_jobs;
 mod dead_letters;
 mod logs;
 mod losses;
+mod production;
 mod workers;
 
 use dlog_client::queue::Verdict;

@@ -26,7 +26,7 @@ pub struct TakerArgs {
     /// Decrypt and verify each job with one of these private keys. A job that fails is released,
     /// and the command ends with code 1
     #[arg(long, value_name = "FILE", num_args = 1..)]
-    decrypt_with: Vec<PathBuf>,
+    pub decrypt_with: Vec<PathBuf>,
     /// Accept only jobs that one of these producers has signed. PUBLIC is a public key from `dlog
     /// key`, or a file with one per line [default: accept any producer]
     #[arg(long, value_name = "PUBLIC", num_args = 1.., requires = "decrypt_with")]
