@@ -110,7 +110,10 @@ impl Definition {
             };
         }
         let settings = Settings::parse(&own).map_err(GroupError::Setting)?;
-        let topics = &self.topics | &change.topics;
+        let mut topics = &self.topics | &change.topics;
+        if check_topics(topics.len()).is_err() {
+            topics = &topics - &change.deleted;
+        }
         check_topics(topics.len()).map_err(GroupError::Setting)?;
         if let Some(topic) = settings.dead_letter.as_ref().filter(|topic| topics.contains(topic.as_str())) {
             let text = format!("{topic} can't be both a topic of the queue and its dead-letter topic");

@@ -1,7 +1,9 @@
 """librdkafka's share consumer, alone and beside `dlog queue`, on a closed cluster."""
 
 import json
+import time
 import unittest
+import urllib.request
 
 import confluent_kafka
 import nodes
@@ -16,9 +18,9 @@ class Queues(unittest.TestCase):
         cls.nodes.admin("topic create app.jobs app.failed app.late --partitions 1")
         cls.settings = cls.nodes.user("app", "--read app.* --write app.*")
 
-    def worker(self, queue, topic):
+    def worker(self, queue, topic, login=None):
         settings = {"group.id": queue, "share.acknowledgement.mode": "explicit", "max.poll.records": 4}
-        consumer = confluent_kafka.ShareConsumer(self.settings | settings)
+        consumer = confluent_kafka.ShareConsumer((login or self.settings) | settings)
         self.addCleanup(consumer.close)
         consumer.subscribe([topic])
         return consumer
@@ -60,6 +62,28 @@ class Queues(unittest.TestCase):
         nodes.until(has_topic, "the queue has the topic")
         self.nodes.admin("produce app.late", b"new\n")
         self.assertEqual([job.value() for job in self.poll(worker)], [b"new"])
+
+    def fetches(self):
+        lines = []
+        for command in self.nodes.commands.values():
+            ops = command[command.index("--ops-listen") + 1]
+            with urllib.request.urlopen(f"http://{ops}/metrics", timeout=60) as page:
+                lines += [line for line in page if line.startswith(b'dlog_kafka_requests_total{api="ShareFetch"}')]
+        return sum(float(line.split()[1]) for line in lines)
+
+    def test_a_fetch_over_the_quota_waits_for_it(self):
+        login = self.nodes.user("slow", "--read slow.* --group slow.*")
+        self.nodes.admin("user quota slow --consume 10KiB")
+        self.nodes.admin("topic create slow.jobs --partitions 1")
+        self.nodes.admin("queue create slow.queue --topic slow.jobs")
+        self.nodes.admin("produce slow.jobs", b"x" * 60_000)
+        worker, before = self.worker("slow.queue", "slow.jobs", login), self.fetches()
+        worker.acknowledge(self.poll(worker)[0], AcknowledgeType.ACCEPT)
+        first, began = self.fetches(), time.monotonic()
+        self.nodes.admin("produce slow.jobs", b"next")
+        worker.acknowledge(self.poll(worker)[0], AcknowledgeType.ACCEPT)
+        self.assertGreater(first, before)
+        self.assertLess(self.fetches() - first, 5, f"in {time.monotonic() - began:.1f} s")
 
 
 if __name__ == "__main__":

@@ -117,6 +117,8 @@ pub struct Configure {
     pub adopts: bool,
     /// Topics to add.
     pub topics: BTreeSet<String>,
+    /// Topics of the queue that don't exist. It waits for them to come back, unless it needs the room.
+    pub deleted: BTreeSet<String>,
     /// Where to begin in their partitions, unless the queue has a start there.
     pub starts: Vec<(Partition, u64)>,
     /// `None` restores a default.

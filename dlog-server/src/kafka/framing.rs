@@ -49,7 +49,8 @@ pub async fn read_request(
     let length = length as usize;
     let key = &mut [0; 2][..length.min(2)];
     memory.wait_for_client(stream.read_exact(key)).await??;
-    let (is_produce, is_fetch) = (begins_with(key, ApiKey::Produce), begins_with(key, ApiKey::Fetch));
+    let is_produce = begins_with(key, ApiKey::Produce);
+    let is_fetch = begins_with(key, ApiKey::Fetch) || begins_with(key, ApiKey::ShareFetch);
     let max = if is_produce { limits::KAFKA_REQUEST_BYTES_MAX } else { limits::KAFKA_QUESTION_BYTES_MAX };
     if length > max {
         return Err(Fault::Refused(format!("a request of {length} bytes, but the limit is {max}")));

@@ -127,11 +127,15 @@ impl QueueApi {
         let safe = safe.map(|(name, value)| ((*name).to_owned(), Some((*value).to_owned())));
         let defaults = request.defaults.iter().map(|name| (name.clone(), None));
         let own = request.settings.iter().map(|(name, value)| (name.clone(), Some(value.clone())));
+        // A topic may have just been created, or altered, through another node.
+        let catalogue = catalogue_for(self.context(), self.groups.metadata(), queue, |_| false).await?;
+        let had = known.iter().flat_map(|known| &known.topics);
         let mut change = Configure {
             queue: queue.clone(),
             exists: known.is_some(),
             adopts: !request.keeps_group,
             topics: request.topics.iter().cloned().collect(),
+            deleted: had.filter(|name| catalogue.topic_by_name(name).is_none()).cloned().collect(),
             starts: Vec::new(),
             settings: safe.chain(defaults).chain(own).collect(),
             setter: Setter { user: request.user.clone(), is_admin: request.by_admin },
@@ -140,8 +144,6 @@ impl QueueApi {
         let known = known.unwrap_or_else(Definition::blank);
         let settings = known.changed(&change).map_err(|error| refusal(&error))?.settings;
 
-        // A topic may have just been created, or altered, through another node.
-        let catalogue = catalogue_for(self.context(), self.groups.metadata(), queue, |_| false).await?;
         let is_chosen = request.settings.contains_key(DEAD_LETTER) && !request.copied;
         if let Some(topic) = settings.dead_letter.as_ref().filter(|_| is_chosen) {
             dead_letters::check_topic(lookup::topic(&catalogue, &TopicRef::Name(topic.clone()))?)?;

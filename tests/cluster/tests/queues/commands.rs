@@ -176,3 +176,17 @@ fn curl_is_a_worker() {
     assert_eq!(jobs[0]["delivery"], 1);
     cluster.finish();
 }
+
+#[test]
+fn deleted_topics_give_way_to_new_ones() {
+    let turn = Turn::take("queue-many-topics");
+    let cluster = with_queue(&turn, 0, "");
+    let names = Vec::from_iter((1..100).map(|number| format!("day{number}")));
+    ok(&cluster, &format!("topic create {} --partitions 1 --timeout 60s", names.join(" ")));
+    ok(&cluster, &format!("queue alter q --topic {} --timeout 60s", names.join(" --topic ")));
+    dlog(&cluster, "queue alter q --topic failed").expect_says(&["100 topics at most"]);
+    ok(&cluster, "topic delete day1 day2 --yes");
+    ok(&cluster, "queue alter q --topic failed");
+    assert_eq!(describe(&cluster)["topics"].as_array().map(Vec::len), Some(99));
+    cluster.finish();
+}
