@@ -6,6 +6,8 @@ mod jobs;
 mod letters;
 mod work;
 
+pub(super) use letters::progress_of;
+
 use super::args::{Confirm, ShowArgs};
 use super::each::{self, each};
 use super::{ClientArgs, Output, group, queue_losses, runtime};

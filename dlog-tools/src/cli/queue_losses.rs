@@ -5,6 +5,7 @@ use dlog_client::{Admin, Error, ErrorCode};
 use dlog_core::text::escape;
 use futures_util::future::join_all;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 /// The queues only decide on a warning, so a cluster that is slow to tell isn't awaited.
@@ -35,6 +36,26 @@ impl Queues {
             in_time(described).await.map_err(|why| Unknown { who: format!("queue {}", escape(name)), why }).transpose()
         };
         Queues(join_all(groups.iter().map(|group| describe(&group.group))).await.into_iter().flatten().collect())
+    }
+
+    /// All queues, or an error if any is unknown.
+    pub fn all(self) -> anyhow::Result<Vec<QueueDescription>> {
+        let unknown = |Unknown { who, why }| anyhow::anyhow!("the topics of {who} are unknown: {why}");
+        self.0.into_iter().map(|queue| queue.map_err(unknown)).collect()
+    }
+
+    /// The warnings for a topic that loses these offsets of its partitions.
+    pub fn of_trim(&self, topic: &str, cuts: &BTreeMap<u32, Range<u64>>) -> Vec<String> {
+        self.warnings(topic, |queue| {
+            let lost = queue.partitions.iter().filter(|one| one.topic == topic).filter_map(|one| {
+                let (cut, jobs) = (cuts.get(&one.partition)?, one.jobs);
+                let unfinished = jobs.ready.map_or(u64::MAX, |ready| ready + jobs.locked + jobs.delayed + jobs.dying);
+                Some(cut.end.saturating_sub(cut.start.max(one.start.0)).min(unfinished))
+            });
+            let (name, lost) = (escape(&queue.queue), lost.sum::<u64>());
+            (lost > 0)
+                .then(|| format!("warning: queue {name} loses up to {lost} unfinished jobs; --finished keeps them"))
+        })
     }
 
     /// The warnings for a topic that is about to be deleted.

@@ -2,6 +2,7 @@
 
 mod alter;
 mod compact;
+mod finished;
 mod replicas;
 pub(super) mod tables;
 mod trim;

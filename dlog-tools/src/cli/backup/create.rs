@@ -280,7 +280,7 @@ fn lacks_leader(error: &anyhow::Error) -> bool {
 }
 
 /// Whether the cluster's lists of topics and groups are complete for this login.
-async fn sees_all(client: &Client) -> anyhow::Result<bool> {
+pub async fn sees_all(client: &Client) -> anyhow::Result<bool> {
     match client.security().who_am_i().await {
         // A version that had no users.
         Err(error) if error.code() == ErrorCode::Unsupported => Ok(true),

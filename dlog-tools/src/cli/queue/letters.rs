@@ -35,7 +35,8 @@ pub struct Resent {
     pub empty: u64,
 }
 
-fn progress_of(queue: &str) -> String {
+/// The queue whose starts say which of a queue's letters were sent back.
+pub fn progress_of(queue: &str) -> String {
     format!("{queue}.retried")
 }
 
@@ -65,8 +66,8 @@ impl<'a> Letters<'a> {
 
     /// Sends each job to its own topic and partition, and passes its letter once that is acknowledged.
     pub async fn resend(mut self, resent: &mut Resent) -> anyhow::Result<()> {
-        let progress = progress_of(self.queue);
-        self.client.admin().ensure_queue(&progress, &[self.topic], &QueueSettings::default()).await?;
+        let (admin, progress) = (self.client.admin(), progress_of(self.queue));
+        admin.ensure_queue(&progress, &[self.topic], &QueueSettings::default()).await?;
         let options = ProducerOptions { create_missing: false, ..ProducerOptions::default() };
         let producer = self.client.fail_stop_producer(options)?;
         loop {
@@ -93,7 +94,7 @@ impl<'a> Letters<'a> {
                 metadata: String::new(),
             };
             if !passed.is_empty() {
-                let moved = self.client.admin().set_positions(&progress, passed.into_iter().map(position).collect());
+                let moved = admin.set_positions(&progress, passed.into_iter().map(position).collect());
                 moved.await.context("can't note which letters were sent, so the next retry sends them again")?;
             }
             if let Some((partition, (offset, error))) = failed.pop_first() {

@@ -1,6 +1,8 @@
 //! `dlog topic trim`: deletes the oldest records of a topic, after showing how many.
 
+use super::finished::Readers;
 use crate::cli::args::Confirm;
+use crate::cli::queue_losses::Queues;
 use crate::cli::{ClientArgs, confirm, runtime, similar};
 use crate::format::exit::Exit;
 use crate::format::records::range::From;
@@ -11,6 +13,7 @@ use dlog_core::TopicName;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::text;
 use dlog_protocol::v1::PartitionOffsets;
+use std::collections::BTreeSet;
 
 #[derive(clap::Args, Debug)]
 pub struct TrimArgs {
@@ -19,8 +22,12 @@ pub struct TrimArgs {
     /// The first record to keep: an offset, -N (keep the last N records of each partition), @TIME
     /// (the first record with a timestamp at or after TIME; see `dlog consume --help`), or latest
     /// (keep nothing)
-    #[arg(long, value_name = "START", value_parser = to, allow_hyphen_values = true)]
-    to: From,
+    #[arg(long, value_name = "START", value_parser = to, allow_hyphen_values = true, required_unless_present = "finished")]
+    to: Option<From>,
+    /// Delete what all of the topic's queues and groups have finished, but no dead job that can be
+    /// retried
+    #[arg(long, conflicts_with = "to")]
+    finished: bool,
     /// Trim only this partition; can be repeated [default: all partitions]
     #[arg(short, long, value_name = "N")]
     partition: Vec<u32>,
@@ -64,10 +71,8 @@ pub fn trim(args: TrimArgs) -> anyhow::Result<Exit> {
     if args.confirm.yes || args.dry_run {
         return runtime::run_change(&look, trim_now(args));
     }
-    confirm::check_terminal(
-        "topic trim",
-        &text::command("dlog topic trim", &[args.name.as_str()], "--to START --yes"),
-    )?;
+    let flags = if args.finished { "--finished --yes" } else { "--to START --yes" };
+    confirm::check_terminal("topic trim", &text::command("dlog topic trim", &[args.name.as_str()], flags))?;
     runtime::run_until_interrupted(trim_now(args))
 }
 
@@ -80,6 +85,10 @@ async fn trim_now(args: TrimArgs) -> anyhow::Result<Exit> {
     if cuts.is_empty() {
         out::note(format!("topic {name} has no records there to delete; nothing was changed"));
         return Ok(Exit::Done);
+    }
+    if !args.finished {
+        let offsets = cuts.iter().map(|cut| (cut.partition, cut.log_start..cut.to)).collect();
+        Queues::find(&client.admin()).await.of_trim(name, &offsets).into_iter().for_each(out::note);
     }
     if args.dry_run {
         for Cut { partition, log_start, to, records, has_transactions } in cuts {
@@ -108,12 +117,13 @@ fn show_count(records: u64, is_upper_bound: bool) -> String {
 
 /// The records to delete, for each partition that has any.
 async fn cuts(client: &Client, args: &TrimArgs) -> anyhow::Result<Vec<Cut>> {
-    let query = args.to.start().query();
+    let to = args.to.unwrap_or(From::Latest);
+    let query = to.start().query();
     let admin = client.admin();
     let marks = admin.offsets(args.name.as_str(), &args.partition, query).await;
     let mut marks = similar::explain(&admin, args.name.as_str(), marks).await?;
     // The markers of a commit that was just acknowledged may still be on their way.
-    let (mut open, until) = (HeldBack::default(), if let From::Offset(offset) = args.to { Some(offset) } else { None });
+    let (mut open, until) = (HeldBack::default(), if let From::Offset(offset) = to { Some(offset) } else { None });
     marks.iter().for_each(|marks| open.note(marks, until));
     if !open.is_empty() {
         open.wait(&admin, args.name.as_str(), HeldBack::WAIT).await?;
@@ -122,14 +132,21 @@ async fn cuts(client: &Client, args: &TrimArgs) -> anyhow::Result<Vec<Cut>> {
     if !open.is_empty() && until.is_none() {
         out::note(format!("warning: {}", open.warning(args.name.as_str())));
     }
-    let mut cuts = Vec::new();
+    let readers = if args.finished { Some(Readers::find(client, args.name.as_str()).await?) } else { None };
+    let (mut cuts, mut slowest) = (Vec::new(), BTreeSet::new());
     for marks in &marks {
-        let mut cut = cut(args.name.as_str(), marks, args.to)?;
+        let needed = readers.as_ref().map(|readers| readers.first_needed(marks.partition));
+        let needed = needed.filter(|(offset, _)| marks.log_start.max(*offset) < marks.high_watermark);
+        slowest.extend(needed.map(|(_, reader)| reader));
+        let mut cut = cut(args.name.as_str(), marks, needed.map_or(to, |(offset, _)| From::Offset(offset)))?;
         if cut.records > 0 && cut.log_start < marks.compacted_to {
             let existing = admin.records_below(args.name.as_str(), cut.partition, Offset(cut.to)).await?;
             cut.records = existing.unwrap_or(cut.records);
         }
         cuts.extend((cut.to > cut.log_start).then_some(cut));
+    }
+    if !slowest.is_empty() {
+        out::note(format!("records stay for {}", Vec::from_iter(slowest).join(", ")));
     }
     Ok(cuts)
 }

@@ -38,6 +38,7 @@ fn each_command_that_takes_jobs_away_says_so() {
         ("topic alter t --config cleanup.policy=compact", "removes a job of queue q"),
         ("queue create second --topic t --from @2999-01-01", "removes a job of queue second"),
         ("queue alter second --topic other --from @2999-01-01", "begins at the end"),
+        ("topic trim t --to 2 --dry-run", "queue q loses up to 2 unfinished jobs"),
         ("topic delete t --dry-run", "queue q loses 5 unfinished jobs"),
         ("topic delete failed --yes", "queue q can't finish its dead jobs"),
         ("queue seek q --topic t --to 3", "5 unfinished jobs, 1 of them dead and not yet copied"),
@@ -45,5 +46,37 @@ fn each_command_that_takes_jobs_away_says_so() {
     ] {
         ok(&cluster, line).expect_says(&[says]);
     }
+    cluster.finish();
+}
+
+#[test]
+fn a_trim_of_finished_records_keeps_what_any_reader_needs() {
+    let turn = Turn::take("queue-trim-finished");
+    let cluster = with_queue(&turn, 9, "--lock 1h");
+    let trim =
+        |topic: &str, says: &[&str]| ok(&cluster, &format!("topic trim {topic} --finished --yes")).expect_says(says);
+    dlog(&cluster, "topic trim failed --finished --yes").expect_code(1).expect_says(&["no queue and no group"]);
+    dlog(&cluster, "topic trim t --finished --to 1 --yes").expect_code(2);
+    let jobs = take(&cluster, "-n 9");
+    trim("t", &["records stay for queue q", "nothing was changed"]);
+    for (verb, at) in [("accept", 0..4), ("reject", 4..5), ("accept", 5..7)] {
+        ok(&cluster, &format!("queue {verb} q {}", receipts(&jobs[at])));
+    }
+    ok(&cluster, "consume t --group g -n 2");
+    trim("t", &["records stay for group g", ": 2 records"]);
+    ok(&cluster, "consume t --group g");
+    trim("t", &["records stay for queue q", ": 2 records"]);
+    ok(&cluster, "queue discard q --dead --yes");
+    trim("t", &[": 3 records"]);
+
+    ok(&cluster, "queue alter q --dead-letter failed");
+    ok(&cluster, &format!("queue reject q {}", receipts(&jobs[7..])));
+    await_counts(&cluster, &[("dead", 3)]);
+    trim("t", &[": 2 records"]);
+    ok(&cluster, "consume failed --group g");
+    trim("failed", &["records stay for the dead jobs of queue q", "nothing was changed"]);
+    ok(&cluster, "queue retry q --dead --timeout 60s");
+    trim("failed", &[": 2 records"]);
+    await_counts(&cluster, &[("ready", 2), ("dead", 3)]);
     cluster.finish();
 }
