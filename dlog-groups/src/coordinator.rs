@@ -36,6 +36,7 @@ pub struct Coordinator<C, const EPOCH_MAX: i16 = { transactions::EPOCH_MAX }> {
     shared: BTreeMap<String, SharedGroup>,
     heard: Vec<sharing::Heard<C>>,
     queues: BTreeMap<String, Queue>,
+    presets: queue::Presets,
     /// Until the first step, the queues are here.
     stored_queues: Option<queue::Stored>,
     /// The bytes of all queues' runs after the last step.
@@ -68,6 +69,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
             shared: BTreeMap::new(),
             heard: Vec::new(),
             queues: BTreeMap::new(),
+            presets: queue::Presets::load(state)?,
             stored_queues: queue::Stored::load(state)?,
             queue_bytes: 0,
             dead_ranges: 0,
@@ -141,8 +143,8 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
             Request::Queue(request) => self.ask_queue(now, state, *request, caller, outcome),
             Request::List => answers.push((caller, Ok(self.list()))),
             Request::Describe { group } => answers.push((caller, self.describe(&group))),
-            Request::Delete { group } => {
-                let dissolved = self.dissolve_queue(now, &group, outcome);
+            Request::Delete { group, keeps_settings } => {
+                let dissolved = self.dissolve_queue(now, &group, keeps_settings, outcome);
                 let deleted = dissolved.and_then(|()| self.delete(state, &group, &mut outcome.changes));
                 outcome.answers.push((caller, deleted.map(|()| Answer::Done)));
             }

@@ -16,11 +16,13 @@ pub mod exchange;
 mod ledger;
 mod loading;
 mod members;
+mod presets;
 mod request;
 mod runs;
 mod stored;
 
 pub(crate) use loading::Stored;
+pub(crate) use presets::Presets;
 pub use request::{
     Answer, Beat, Configure, DeadChange, Definition, JobPage, JobState, Listed, Progress, Request, Status,
 };
@@ -387,8 +389,9 @@ impl Queue {
         self.members.len()
     }
 
+    /// dlog's own workers are no members, so only their locks show that the queue is in use.
     pub(crate) fn phase(&self) -> PhaseName {
-        if self.members() == 0 { PhaseName::Empty } else { PhaseName::Stable }
+        if self.check_idle().is_ok() { PhaseName::Empty } else { PhaseName::Stable }
     }
 
     pub(crate) fn describe(&self) -> Described {

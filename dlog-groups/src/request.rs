@@ -66,7 +66,11 @@ pub enum Request {
     /// Describes a group and its members.
     Describe { group: String },
     /// Deletes a group without members, and its committed offsets.
-    Delete { group: String },
+    Delete {
+        group: String,
+        /// Whether a queue's settings stay with its name, as in Kafka. This needs level 7.
+        keeps_settings: bool,
+    },
     /// Deletes committed offsets.
     DeleteOffsets {
         group: String,

@@ -55,7 +55,7 @@
 //! - batches above 8 MiB, and the list of a topic's settings that took effect at this level
 //! - the setting `protected`
 //! - five replicas for coordinators
-//! - the dead jobs of queues, in the states of coordinators
+//! - the dead jobs of queues and the settings of unused names, in the states of coordinators
 //! - changes of queues in the audit: [`NoteChange`](crate::command::NoteChange)
 
 use crate::command::CommandBody;
@@ -123,6 +123,8 @@ pub const LEVEL_OF_FIVE_COORDINATORS: u32 = 7;
 pub const LEVEL_OF_JOURNAL_DIR: u32 = 7;
 /// The level from which queues keep dead jobs. An older coordinator would neither drop nor delete them.
 pub const LEVEL_OF_DEAD_JOBS: u32 = 7;
+/// The level from which a name without a queue can have a queue's settings.
+pub const LEVEL_OF_PRESETS: u32 = 7;
 /// The level from which the audit has the changes of queues.
 pub const LEVEL_OF_NOTED_CHANGES: u32 = 7;
 

@@ -5,9 +5,7 @@ use crate::committed_offsets::{self, is_mark};
 use crate::error::GroupError;
 use crate::group::{Caller, Group};
 use crate::machine::{Now, StateView};
-use crate::queue::{
-    Answer, COORDINATOR_BYTES_MAX, COORDINATOR_DEAD_RANGES_MAX, Configure, Definition, Queue, Request, Turn,
-};
+use crate::queue::{Answer, COORDINATOR_BYTES_MAX, COORDINATOR_DEAD_RANGES_MAX, Configure, Queue, Request, Turn};
 use crate::request::{CommittedOffset, Partition, PhaseName};
 use crate::state::{GroupValue, decode_offset, encode_offset, group_key, offset_key, offsets_prefix, partition_of};
 use dlog_core::TopicId;
@@ -44,6 +42,9 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         };
         let answer = match request {
             Request::Configure(configure) => self.configure(&mut turn(now, outcome), state, &configure),
+            Request::Preset(change) if !self.queues.contains_key(&change.queue) => {
+                self.presets.change(&change, &mut outcome.changes).map(Answer::Defined)
+            }
             request => self.ask_existing(&mut turn(now, outcome), request),
         };
         outcome.reads |= !may_be_outdated || answer.is_err();
@@ -59,6 +60,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         let has_room = self.queue_bytes < COORDINATOR_BYTES_MAX;
         Ok(match request {
             Request::Configure(_) | Request::Define { .. } => Answer::Defined(queue.definition.clone()),
+            Request::Preset(_) => return Err(GroupError::QueueExists),
             Request::Status { .. } => Answer::Status(queue.status(turn.now.monotonic, has_room)),
             Request::Seek { queue: name, topics, positions } => seek(turn, queue, &name, topics, positions)?,
             Request::Exchange(exchange) => Answer::Exchanged(queue.exchange(turn, exchange, has_room)),
@@ -84,13 +86,14 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
             Some(queue) if change.exists => queue.definition.changed(change)?,
             Some(_) => return Err(GroupError::QueueExists),
             None if change.exists => return Err(GroupError::UnknownGroup),
-            None => self.check_free(change).and_then(|()| Definition::blank().changed(change))?,
+            None => self.check_free(change).and_then(|()| self.presets.get(name).changed(change))?,
         };
         if change.is_dry_run {
             return Ok(Answer::Defined(definition));
         }
         let new = || Queue::new(name, definition.clone(), offsets_with_step(turn, state, name));
         self.queues.entry(name.clone()).or_insert_with(new).define(turn, definition.clone(), &change.starts);
+        self.presets.remove(name, turn.changes);
         if self.groups.contains_key(name) {
             self.forget(name, turn.changes);
         }
@@ -110,8 +113,21 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
     }
 
     /// Makes a queue an empty group, which is then deleted like any other.
-    pub(super) fn dissolve_queue(&mut self, now: Now, name: &str, outcome: &mut Outcome<C>) -> Result<(), GroupError> {
-        self.queues.get(name).map_or(Ok(()), Queue::check_idle)?;
+    pub(super) fn dissolve_queue(
+        &mut self,
+        now: Now,
+        name: &str,
+        keeps_settings: bool,
+        outcome: &mut Outcome<C>,
+    ) -> Result<(), GroupError> {
+        let Some(queue) = self.queues.get(name) else { return Ok(()) };
+        queue.check_idle()?;
+        if keeps_settings {
+            self.presets.set(name, &queue.definition, &mut outcome.changes)?;
+        } else {
+            // A failover in the middle of a step can leave a preset beside its queue.
+            self.presets.remove(name, &mut outcome.changes);
+        }
         if let Some(queue) = self.queues.remove(name) {
             // After a prefix of the step, the group's remaining offsets can expire.
             let empty = GroupValue { empty_since_ms: now.expiry_base_ms(), ..GroupValue::default() };

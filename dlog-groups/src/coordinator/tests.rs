@@ -321,7 +321,7 @@ fn positions_go_by_generation_and_member() {
     assert_eq!(world.commit(of(&members[0]), 9), Ok(Answer::Committed(vec![Ok(())])));
     world.fail_over();
     assert_eq!(world.position(), Some(9));
-    let request = world.send(Request::Delete { group: "g".to_owned() });
+    let request = world.send(Request::Delete { group: "g".to_owned(), keeps_settings: false });
     assert_eq!(world.answer(request), Err(GroupError::HasMembers));
     let (partitions, topics) = (vec![PARTITION], vec!["t".to_owned()]);
     let delete = Request::DeleteOffsets { group: "g".to_owned(), partitions, topics };
@@ -331,7 +331,7 @@ fn positions_go_by_generation_and_member() {
     let request = world.send(delete);
     assert_eq!(world.answer(request), Ok(Answer::Done));
     assert_eq!(world.position(), None);
-    let request = world.send(Request::Delete { group: "g".to_owned() });
+    let request = world.send(Request::Delete { group: "g".to_owned(), keeps_settings: false });
     assert_eq!(world.answer(request), Ok(Answer::Done));
     assert!(world.state.0.is_empty());
 }
@@ -425,7 +425,7 @@ fn a_position_does_not_expire_in_the_step_that_commits_it() {
 fn a_deleted_group_leaves_no_position_of_the_same_step() {
     let mut world = World::new();
     let mut outcome = step_with_commit(&mut world);
-    let delete = Request::Delete { group: "g".to_owned() };
+    let delete = Request::Delete { group: "g".to_owned(), keeps_settings: false };
     world.coordinator.take(world.now, &world.state, delete, Waiting(0, Rc::default()), &mut outcome);
     world.coordinator.finish(world.now, &mut outcome);
     world.keep(outcome);

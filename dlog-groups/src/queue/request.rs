@@ -10,6 +10,9 @@ use std::time::Duration;
 #[derive(Clone, Debug, PartialEq)]
 pub enum Request {
     Configure(Configure),
+    /// Reads the settings of a name without a queue, or changes them, which needs level 7. Answered
+    /// with [`Answer::Defined`].
+    Preset(Configure),
     /// Answered with [`Answer::Defined`].
     Define {
         queue: String,
@@ -58,6 +61,7 @@ impl Request {
     pub fn queue(&self) -> &str {
         match self {
             Request::Configure(Configure { queue, .. })
+            | Request::Preset(Configure { queue, .. })
             | Request::Define { queue }
             | Request::Status { queue }
             | Request::Seek { queue, .. }

@@ -6,6 +6,7 @@
 //! | `next/`, and then as `position/` | [`NextValue`] |
 //! | `run/`, the same, and the run's first offset (u64 BE) | [`RunValue`] |
 //! | `dead/`, and then as `run/`; from level 7 on | [`DeadValue`] |
+//! | `preset/` and the name; from level 7 on | [`QueueValue`] without topics |
 
 use super::exchange::Setter;
 use super::request::Definition;
@@ -17,6 +18,7 @@ use prost::Message as _;
 use std::collections::BTreeMap;
 
 const QUEUES: &[u8] = b"queue/";
+pub(super) const PRESETS: &[u8] = b"preset/";
 pub(super) const NEXTS: &[u8] = b"next/";
 pub(super) const RUNS: &[u8] = b"run/";
 pub(super) const DEAD: &[u8] = b"dead/";
@@ -98,6 +100,10 @@ pub(super) fn queue_key(queue: &str) -> Vec<u8> {
     [QUEUES, queue.as_bytes()].concat()
 }
 
+pub(super) fn preset_key(name: &str) -> Vec<u8> {
+    [PRESETS, name.as_bytes()].concat()
+}
+
 pub(super) fn next_key(queue: &str, partition: Partition) -> Vec<u8> {
     [NEXTS, &offset_key(queue, partition)[OFFSETS.len()..]].concat()
 }
@@ -132,12 +138,16 @@ pub(super) fn encode(Definition { topics, own, setter, .. }: Definition) -> Vec<
 /// # Errors
 /// Names a queue that can't be decoded, since another version of dlog wrote it.
 pub fn definitions(state: &impl StateView) -> Result<BTreeMap<String, Definition>, String> {
+    definitions_under(QUEUES, state)
+}
+
+pub(super) fn definitions_under(prefix: &[u8], state: &impl StateView) -> Result<BTreeMap<String, Definition>, String> {
     let decode = |(key, value): (bytes::Bytes, bytes::Bytes)| {
-        let name = String::from_utf8_lossy(&key[QUEUES.len()..]).into_owned();
+        let name = String::from_utf8_lossy(&key[prefix.len()..]).into_owned();
         let value = QueueValue::decode(value).map_err(|error| format!("{name}: {error}"))?;
         let settings = Settings::parse(&value.settings).map_err(|error| format!("{name}: {error}"))?;
         let topics = value.topics.into_iter().collect();
         Ok((name, Definition { topics, own: value.settings, settings, setter: value.setter }))
     };
-    state.scan(QUEUES).into_iter().map(decode).collect()
+    state.scan(prefix).into_iter().map(decode).collect()
 }

@@ -21,7 +21,7 @@ use dlog_groups::{Answer, GroupError};
 use dlog_protocol::status::from_status;
 use dlog_protocol::v1;
 use dlog_protocol::v1::groups_client::GroupsClient;
-pub(super) use queue_changes::Named;
+pub(super) use queue_changes::{Named, allow_preset};
 use std::sync::Arc;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;

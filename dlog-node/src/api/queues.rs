@@ -6,6 +6,7 @@ mod configure;
 pub(super) mod dead_letters;
 mod jobs;
 mod lines;
+mod presets;
 mod starts;
 mod take;
 

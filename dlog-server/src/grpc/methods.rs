@@ -43,7 +43,7 @@ pub(crate) fn entry(path: &str) -> Option<Entry> {
         ("dlog.v1.Defaults", "AlterDefaults") => Entry::Role(Permission::OPERATOR),
         ("dlog.v1.Copies", "Copy" | "NoteCopies" | "DescribeCopies") => Entry::Login,
         ("dlog.v1.Queues", "Configure" | "Describe" | "Take" | "Settle" | "ListLocal") => Entry::Login,
-        ("dlog.v1.Jobs", "ListJobs" | "ChangeDeadJobs") => Entry::Login,
+        ("dlog.v1.Jobs", "ListJobs" | "ChangeDeadJobs" | "Preset") => Entry::Login,
         ("dlog.v1.Ids", "Next") => Entry::KnownLogin,
         ("dlog.v1.Security", "WhoAmI") => Entry::Login,
         ("dlog.v1.Security", "DescribeAccess" | "Audit") => Entry::Role(Permission::ADMIN),

@@ -62,6 +62,10 @@ impl Jobs for QueuesService {
         respond(self.0.context(), self.0.list_jobs(&caller(&request), request.into_inner()).await)
     }
 
+    async fn preset(&self, request: Request<v1::ConfigureQueueRequest>) -> Answer<v1::QueueDefinition> {
+        respond(self.0.context(), self.0.preset(&caller(&request), request.into_inner()).await)
+    }
+
     async fn change_dead_jobs(
         &self,
         request: Request<v1::ChangeDeadJobsRequest>,

@@ -10,7 +10,7 @@ use dlog_core::queue::settings::{self, Settings};
 use dlog_groups::request::NAME_BYTES_MAX;
 use dlog_node::api::admin::group_session;
 use dlog_node::auth::{Operation, Permission};
-use dlog_protocol::v1::{ConfigureQueueRequest, DescribeQueueRequest, QueueMode};
+use dlog_protocol::v1::{ConfigureQueueRequest, QueueMode};
 use kafka_protocol::ResponseError;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -43,12 +43,7 @@ pub async fn describe(broker: &Broker, group: &str) -> Option<Vec<Config>> {
         default: Some(("group.consumer.session.timeout.ms", default)),
         documentation: None,
     };
-    let own =
-        match broker.queues.describe_all(DescribeQueueRequest { queue: group.to_owned(), definition_only: true }).await
-        {
-            Err(error) if is_no_queue(error.code) => Default::default(),
-            described => described.ok()?.definition?.settings,
-        };
+    let own = broker.queues.settings_of(group).await.ok()?;
     let of_queue = settings::ALL.iter().map(|(name, default)| Config {
         name,
         value: own.get(*name).map_or(*default, String::as_str).to_owned(),
@@ -107,7 +102,6 @@ pub async fn alter(
     set_session(validate_only).await
 }
 
-/// Setting a value makes the queue.
 async fn alter_queue(
     broker: &Broker,
     queue: &str,
@@ -129,7 +123,7 @@ async fn alter_queue(
     if only_deletes {
         change.set_mode(QueueMode::Alter);
     }
-    match broker.queues.apply(&broker.caller, change).await {
+    match broker.queues.change_settings(&broker.caller, change).await {
         Err(error) if only_deletes && is_no_queue(error.code) => Ok(()),
         Err(error) if matches!(error.code, ErrorCode::GroupInUse | ErrorCode::UnknownTopic) => {
             Err(invalid(error.message))

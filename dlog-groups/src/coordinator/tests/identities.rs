@@ -33,7 +33,7 @@ fn an_invited_client_is_no_member_and_does_not_keep_its_group() {
     let mut world = World::new();
     let request = world.send(Request::Join(Join { names_id_first: true, ..joins("a", "") }));
     assert_eq!(world.answer(request), Err(GroupError::IdRequired("a".to_owned())));
-    let request = world.send(Request::Delete { group: "g".to_owned() });
+    let request = world.send(Request::Delete { group: "g".to_owned(), keeps_settings: false });
     assert_eq!(world.answer(request), Ok(Answer::Done));
     let request = world.join("new", "a");
     assert_eq!(world.answer(request), Err(GroupError::UnknownMember));

@@ -2,6 +2,7 @@
 
 mod dead;
 mod model;
+mod presets;
 mod sizes;
 
 use super::*;
@@ -200,7 +201,7 @@ fn a_queue_adopts_a_group_keeps_consumers_out_and_leaves_nothing() {
     assert_eq!(world.answer_to(commit()), Err(GroupError::Queue));
     assert_eq!(locks(&world.exchange(take(1, 2, 0..9))), [(5..7, 1)]);
 
-    let delete = || Request::Delete { group: "q".into() };
+    let delete = || Request::Delete { group: "q".into(), keeps_settings: false };
     let seek =
         || Asked::Seek { queue: "q".into(), topics: BTreeSet::new(), positions: vec![(PARTITION, position.clone())] };
     assert_eq!([world.answer_to(delete()), world.tell(seek())], [const { Err(GroupError::HasLocks(2)) }; 2]);
@@ -252,8 +253,11 @@ fn every_member_gets_a_partition_and_every_partition_a_member() {
             [given.len(), BTreeSet::from_iter(&given).len()],
             [members.max(partitions) as usize, partitions as usize]
         );
-        assert_eq!(world.answer_to(Request::Delete { group: "q".into() }), Err(GroupError::HasMembers));
+        assert_eq!(
+            world.answer_to(Request::Delete { group: "q".into(), keeps_settings: false }),
+            Err(GroupError::HasMembers)
+        );
         world.pass(45_001);
-        assert_eq!(world.answer_to(Request::Delete { group: "q".into() }), Ok(Told::Done));
+        assert_eq!(world.answer_to(Request::Delete { group: "q".into(), keeps_settings: false }), Ok(Told::Done));
     }
 }

@@ -114,7 +114,7 @@ fn a_group_has_one_protocol_at_a_time_and_keeps_its_offsets() {
     assert_eq!(world.commit_as(&a, a.epoch, 0), Ok(()));
     assert_eq!(world.call(classic()), Err(GroupError::Shared));
     assert_eq!(world.commit_as(&member("", 1), -1, 0), Err(GroupError::UnknownMember));
-    assert_eq!(world.call(Request::Delete { group: "g".into() }), Err(GroupError::HasMembers));
+    assert_eq!(world.call(Request::Delete { group: "g".into(), keeps_settings: false }), Err(GroupError::HasMembers));
     let delete = Request::DeleteOffsets { group: "g".into(), partitions: Vec::new(), topics: vec!["t".into()] };
     assert_eq!(world.call(delete), Err(GroupError::Subscribed));
     world.pass(10_000);

@@ -60,7 +60,7 @@ fn a_marker_with_their_number_commits_or_deletes_staged_offsets() {
     world.staged(7, 1, 10);
     world.fail_over();
     world.send(marker(7, 0, true));
-    let delete = world.send(Request::Delete { group: "g".into() });
+    let delete = world.send(Request::Delete { group: "g".into(), keeps_settings: false });
     assert_eq!((world.stable(), world.answer(delete)), (None, Err(GroupError::InTransaction)));
     world.send(marker(7, 1, true));
     assert_eq!(world.stable(), Some(10));

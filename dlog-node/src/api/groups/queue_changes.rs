@@ -29,6 +29,9 @@ pub(in crate::api) enum Named {
 /// A request that its caller may make, and its audit entry if it changes anything.
 pub(in crate::api) type Allowed = (ConfigureQueueRequest, Option<String>);
 
+/// Settings by their names.
+type Texts = BTreeMap<String, String>;
+
 impl GroupApi {
     pub(in crate::api) async fn named(&self, name: &str) -> Result<Named, ErrorDetail> {
         if self.context.catalogue().level() < LEVEL_OF_QUEUES || self.is_unused().await? {
@@ -102,6 +105,7 @@ impl GroupApi {
         &self,
         caller: &Caller,
         mut request: ConfigureQueueRequest,
+        preset: &Texts,
         is_group: bool,
     ) -> Result<Allowed, ErrorDetail> {
         let alters = Permission::group(Operation::AlterConfigs, &request.queue);
@@ -109,7 +113,13 @@ impl GroupApi {
         if is_group && !request.keeps_group {
             caller.may(alters)?;
         }
-        may_write(caller, value(&request.settings, DEAD_LETTER))?;
+        let (wanted, changed) = applied(&request, preset);
+        if changed.keys().any(|name| preset.contains_key(name)) {
+            caller.may(alters)?;
+        }
+        if request.settings.contains_key(DEAD_LETTER) || !request.topics.is_empty() {
+            may_write(caller, value(&wanted, DEAD_LETTER))?;
+        }
         let keeps_group = request.keeps_group || !self.permits(caller, alters);
         let topics = if request.topics.is_empty() { String::new() } else { format!(" of {}", list(&request.topics)) };
         let what = format!("create queue {}{topics}{}", quote(&request.queue), shown(&request.settings));
@@ -125,15 +135,7 @@ impl GroupApi {
         mut request: ConfigureQueueRequest,
         known: &QueueDefinition,
     ) -> Result<Allowed, ErrorDetail> {
-        let mut wanted = known.settings.clone();
-        wanted.retain(|name, _| !request.defaults.contains(name));
-        wanted.extend(request.settings.clone());
-        // Beside topics, this setting only says where to begin in them.
-        let counts = |name: &&str| *name != FROM || request.topics.is_empty();
-        let names = settings::ALL.iter().map(|(name, _)| *name).filter(counts);
-        let changed = names.filter(|name| value(&wanted, name) != value(&known.settings, name));
-        let changed = BTreeMap::from_iter(changed.map(|name| (name.to_owned(), value(&wanted, name).to_owned())));
-
+        let (wanted, changed) = applied(&request, &known.settings);
         let alters = Permission::group(Operation::AlterConfigs, &known.queue);
         let dead_letter = value(&wanted, DEAD_LETTER);
         if !changed.is_empty() {
@@ -158,6 +160,33 @@ impl GroupApi {
     pub(in crate::api) fn permits(&self, caller: &Caller, permission: Permission<'_>) -> bool {
         self.context.auth().is_open() || caller.has(permission)
     }
+}
+
+/// Checks the dead-letter topic of a name that has no queue. Returns the audit entry of the change.
+pub(in crate::api) fn allow_preset(
+    caller: &Caller,
+    request: &ConfigureQueueRequest,
+    known: &Texts,
+) -> Result<Option<String>, ErrorDetail> {
+    may_write(caller, value(&request.settings, DEAD_LETTER))?;
+    let (_, changed) = applied(request, known);
+    if request.dry_run || changed.is_empty() {
+        return Ok(None);
+    }
+    Ok(Some(format!("alter group {}{}", quote(&request.queue), shown(&changed))))
+}
+
+/// The settings after a request, and those whose value it changes.
+fn applied(request: &ConfigureQueueRequest, known: &Texts) -> (Texts, Texts) {
+    let mut wanted = known.clone();
+    wanted.retain(|name, _| !request.defaults.contains(name));
+    wanted.extend(request.settings.clone());
+    // Beside topics, this setting only says where to begin in them.
+    let counts = |name: &&str| *name != FROM || request.topics.is_empty();
+    let names = settings::ALL.iter().map(|(name, _)| *name).filter(counts);
+    let changed = names.filter(|name| value(&wanted, name) != value(known, name));
+    let changed = changed.map(|name| (name.to_owned(), value(&wanted, name).to_owned())).collect();
+    (wanted, changed)
 }
 
 /// Checks those of `topics` that the queue would gain. Returns the words for them, if there are any.

@@ -12,10 +12,10 @@ use crate::state::groups::log_of;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::limits::{COORDINATORS, MIB};
 use dlog_core::queue::check_topics;
-use dlog_core::queue::settings::{self, DEAD_LETTER};
+use dlog_core::queue::settings;
 use dlog_groups::GroupError;
 use dlog_groups::queue::exchange::Setter;
-use dlog_groups::queue::{Answer, Configure, Definition, Request, definitions};
+use dlog_groups::queue::{Answer, Configure, Request, definitions};
 use dlog_groups::request::Partition;
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{self, ConfigureQueueRequest, QueueDefinition, QueueMode};
@@ -65,12 +65,7 @@ impl QueueApi {
         if !self.groups.passes_on() {
             return self.carry_out(request).await;
         }
-        if let Some(name) = request.defaults.iter().find(|name| !settings::is_known(name)) {
-            return Err(invalid_argument(format!("a queue has no setting {name:.80}")));
-        }
-        settings::Settings::parse(&request.settings).map_err(invalid_argument)?;
-        request.by_admin = caller.fingerprint().is_some();
-        request.user = caller.name().to_owned();
+        check_settings(caller, &mut request)?;
         let mut named = self.groups.named(&request.queue).await?;
         loop {
             let (allowed, what) = match (&named, mode) {
@@ -78,7 +73,10 @@ impl QueueApi {
                 (Named::Queue(known), _) => self.groups.allow_change(caller, request.clone(), known)?,
                 (Named::Nothing, QueueMode::Alter) => return Err(unknown_queue(&request.queue)),
                 (Named::Group, QueueMode::Alter) => return Err(refusal(&GroupError::NotAQueue)),
-                (named, _) => self.groups.allow_creation(caller, request.clone(), matches!(named, Named::Group))?,
+                (named, _) => {
+                    let preset = self.preset_of(&request.queue).await?.unwrap_or_default();
+                    self.groups.allow_creation(caller, request.clone(), &preset, matches!(named, Named::Group))?
+                }
             };
             let what = what.filter(|_| !request.dry_run);
             let error = match audit::record(self.context(), caller, what, self.carry_out(allowed), |_| true).await {
@@ -123,31 +121,26 @@ impl QueueApi {
             (Err(error), QueueMode::Alter) => return Err(refusal(&error)),
             (Err(_), _) => None,
         };
-        let safe = settings::SAFE.iter().filter(|_| known.is_none() && !request.kafka_defaults);
-        let safe = safe.map(|(name, value)| ((*name).to_owned(), Some((*value).to_owned())));
-        let defaults = request.defaults.iter().map(|name| (name.clone(), None));
-        let own = request.settings.iter().map(|(name, value)| (name.clone(), Some(value.clone())));
+        let exists = known.is_some();
+        let known = match known {
+            Some(known) => known,
+            None => self.preset_here(queue).await?,
+        };
         // A topic may have just been created, or altered, through another node.
         let catalogue = catalogue_for(self.context(), self.groups.metadata(), queue, |_| false).await?;
-        let had = known.iter().flat_map(|known| &known.topics);
         let mut change = Configure {
-            queue: queue.clone(),
-            exists: known.is_some(),
+            exists,
             adopts: !request.keeps_group,
             topics: request.topics.iter().cloned().collect(),
-            deleted: had.filter(|name| catalogue.topic_by_name(name).is_none()).cloned().collect(),
-            starts: Vec::new(),
-            settings: safe.chain(defaults).chain(own).collect(),
-            setter: Setter { user: request.user.clone(), is_admin: request.by_admin },
-            is_dry_run: request.dry_run,
+            deleted: known.topics.iter().filter(|name| catalogue.topic_by_name(name).is_none()).cloned().collect(),
+            ..settings_change(&catalogue, request)?
         };
-        let known = known.unwrap_or_else(Definition::blank);
-        let settings = known.changed(&change).map_err(|error| refusal(&error))?.settings;
-
-        let is_chosen = request.settings.contains_key(DEAD_LETTER) && !request.copied;
-        if let Some(topic) = settings.dead_letter.as_ref().filter(|_| is_chosen) {
-            dead_letters::check_topic(lookup::topic(&catalogue, &TopicRef::Name(topic.clone()))?)?;
+        if !exists && !request.kafka_defaults {
+            for (name, value) in settings::SAFE.into_iter().filter(|(name, _)| !known.own.contains_key(*name)) {
+                change.settings.entry(name.to_owned()).or_insert_with(|| Some(value.to_owned()));
+            }
         }
+        let settings = known.changed(&change).map_err(|error| refusal(&error))?.settings;
         let added = change.topics.difference(&known.topics).map(|name| id_of(&catalogue, name));
         // dlog's clients repeat the call, whereas Kafka's next heartbeat is seconds away.
         let patience = if request.kafka_defaults { ELECTIONS } else { Duration::ZERO };
@@ -166,7 +159,7 @@ impl QueueApi {
     ) -> Result<Vec<(Partition, u64)>, ErrorDetail> {
         let known = match self.ask_here(Request::Define { queue: queue.to_owned() }).await? {
             Ok(Answer::Defined(known)) => known,
-            _ => Definition::blank(),
+            _ => self.preset_here(queue).await?,
         };
         let catalogue = self.context().catalogue();
         let added = topics.difference(&known.topics).map(|name| id_of(&catalogue, name));
@@ -253,6 +246,38 @@ impl QueueApi {
         }
         Ok(v1::ListLocalQueuesResponse { queues })
     }
+}
+
+/// Checks the settings in a client's request, and notes who sets them.
+pub(super) fn check_settings(caller: &Caller, request: &mut ConfigureQueueRequest) -> Result<(), ErrorDetail> {
+    if let Some(name) = request.defaults.iter().find(|name| !settings::is_known(name)) {
+        return Err(invalid_argument(format!("a queue has no setting {name:.80}")));
+    }
+    settings::Settings::parse(&request.settings).map_err(invalid_argument)?;
+    request.by_admin = caller.fingerprint().is_some();
+    request.user = caller.name().to_owned();
+    Ok(())
+}
+
+/// The change of settings that a request asks for, if its dead-letter topic can take records.
+pub(super) fn settings_change(
+    catalogue: &Catalogue,
+    request: &ConfigureQueueRequest,
+) -> Result<Configure, ErrorDetail> {
+    if let Some(topic) = settings::Settings::parse(&request.settings).map_err(invalid_argument)?.dead_letter
+        && !request.copied
+    {
+        dead_letters::check_topic(lookup::topic(catalogue, &TopicRef::Name(topic))?)?;
+    }
+    let defaults = request.defaults.iter().map(|name| (name.clone(), None));
+    let own = request.settings.iter().map(|(name, value)| (name.clone(), Some(value.clone())));
+    Ok(Configure {
+        queue: request.queue.clone(),
+        settings: defaults.chain(own).collect(),
+        setter: Setter { user: request.user.clone(), is_admin: request.by_admin },
+        is_dry_run: request.dry_run,
+        ..Configure::default()
+    })
 }
 
 fn id_of(catalogue: &Catalogue, name: &str) -> Result<dlog_core::TopicId, ErrorDetail> {

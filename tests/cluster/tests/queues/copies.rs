@@ -88,7 +88,8 @@ fn a_mirror_keeps_the_start_and_the_settings() {
     let mirror = |verb: &str| dlog(&target, &format!("mirror {verb} --source {}", source.servers())).expect_code(0);
     mirror("run --once");
     ok(&source, "queue alter q --deliveries 11");
-    mirror("promote").expect_says(&["queue q will redeliver up to 1 finished jobs"]);
+    take(&source, "-n 1");
+    mirror("promote").expect_says(&["queue q will redeliver up to 1 finished jobs", "has members at the source"]);
     assert_copied(&source, &target);
     [source, target].into_iter().for_each(Cluster::finish);
 }

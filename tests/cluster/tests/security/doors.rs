@@ -4,9 +4,9 @@ mod requests;
 
 use super::Secured;
 use dlog_client::Login;
-use dlog_cluster_tests::Turn;
 use dlog_cluster_tests::http::{Http, JSON};
 use dlog_cluster_tests::kafka::Kafka;
+use dlog_cluster_tests::{Turn, wait};
 
 /// Each may do all that those before it may.
 const USERS: [(&str, &str); 6] = [
@@ -198,5 +198,35 @@ fn a_worker_is_told_the_grant_that_lets_it_alter_its_queue_at_any_node() {
     (0..3).for_each(|node| drop(alter(node).expect_code(0)));
     let audit = secured.dlog("audit --user w").ok();
     assert!((2..5).all(|limit| audit.text().contains(&format!("alter queue q share.delivery.count.limit={limit}"))));
+    secured.finish();
+}
+
+#[test]
+fn settings_of_an_unused_name_bind_the_worker_that_creates_its_queue() {
+    let turn = Turn::take("doors-preset");
+    let secured = Secured::closed(&turn, 3);
+    secured.dlog("topic create x-jobs x-failed").ok();
+    secured.dlog("queue create x-first --topic x-jobs --timeout 60s").ok();
+    let owner = secured.user("owner", "--admin x* --group-admin x*");
+    secured.user("w", "--read x* --group x*");
+    for node in &secured.cluster.nodes {
+        wait::until_ok("each node takes the setting", wait::LONG, || {
+            let answer = requests::keep_letters(&mut Kafka::with_login(node, Some(&owner)), "xq");
+            if answer.contains("error_code: 0") { Ok(()) } else { Err(answer) }
+        });
+    }
+    assert!(!secured.dlog("queue list --timeout 60s").ok().text().contains("xq"));
+    assert!(secured.dlog("audit").ok().text().contains("alter group xq errors.deadletterqueue.topic.name=x-failed"));
+
+    let create = |flags: &str| secured.dlog(&format!("queue create xq --topic x-jobs --timeout 60s {flags}")).run();
+    let dead_letter =
+        || secured.dlog("queue describe xq -o json --timeout 60s").ok().json()["settings"]["dead_letter"].clone();
+    create("--login ./w.login --dead-letter=").expect_code(1).expect_says(&["--group-admin xq"]);
+    create("--login ./w.login").expect_code(1).expect_says(&["--write x-failed"]);
+    create("--login ./owner.login").expect_code(0);
+    assert_eq!(dead_letter(), "x-failed");
+    secured.dlog("queue delete xq --yes --timeout 60s").ok();
+    create("--login ./w.login").expect_code(0);
+    assert!(dead_letter().is_null());
     secured.finish();
 }

@@ -102,6 +102,26 @@ def members(s):
     s.check("has left", a.beat(), assigned)
 
 
+@scenario(FETCH)
+def settings_belong_to_the_name(s):
+    key = "share.auto.offset.reset"
+
+    def value(answer):
+        return [(one["Value"], one["ConfigSource"]) for one in answer["Results"][0]["Configs"]]
+
+    a = with_jobs(s, 2).takes("first")
+    s.must(a.acknowledge((0, 1, ACCEPT), ShareSessionEpoch=-1))
+    s.must(a.beat(MemberEpoch=-1))
+    s.check("delete", request("DeleteGroups", GroupsNames=[a.group]), errors)
+    s.check("they stay", build.describe_configs(a.group, [key], kind=GROUP), value)
+    t = s.topic()
+    s.must(build.produce(t, batches.batch(b"old")))
+    Worker(s, t).join().takes("a new group has them")
+    s.check("of an unused name", build.change_configs(s.name("c"), (0, key, "earliest"), kind=GROUP), errors)
+    group = Member(s, "m", "c").settle().group
+    s.check("of a consumer group", build.change_configs(group, (0, key, "latest"), kind=GROUP), errors)
+
+
 @scenario("ShareGroupDescribe")
 def describe(s):
     def without_epochs(answer):

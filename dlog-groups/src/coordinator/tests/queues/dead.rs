@@ -62,7 +62,7 @@ fn hold_no_start_and_get_all_their_deliveries_again() {
     assert_eq!((progress.dead, progress.kept, progress.dropped, progress.lost), (3, 1, 1, 0));
 
     world.exchange(settle(2, 0..9, Verdict::Accept));
-    world.answer_to(Request::Delete { group: "q".into() }).expect("nothing is locked");
+    world.answer_to(Request::Delete { group: "q".into(), keeps_settings: false }).expect("nothing is locked");
     assert!(world.state.0.is_empty(), "{:?}", world.state.0);
 }
 
