@@ -157,8 +157,16 @@ async fn delete_one(
     let shown = format!("{word} {}", escape(group));
     let named = Vec::from_iter(topics.iter().map(String::as_str));
     let jobs = kind.check(&client.admin(), group, (&named, None)).await;
-    let jobs =
+    let mut jobs =
         jobs.with_context(|| format!("can't delete {shown}"))?.map(|jobs| format!(", and {jobs}")).unwrap_or_default();
+    if kind == Kind::Queue {
+        let dead =
+            queue_losses::dead_jobs(&client.admin(), group).await.with_context(|| format!("can't delete {shown}"))?;
+        let dead = dead.iter().filter(|it| topics.is_empty() || topics.contains(&it.topic));
+        if let count @ 1.. = dead.map(|it| it.end - it.first).sum::<u64>() {
+            jobs += &format!(", and {count} dead jobs");
+        }
+    }
     if !confirm.yes {
         out::note(format!(
             "All committed offsets{of} in {shown} will be deleted{jobs}. Type the {word}'s name to confirm:"

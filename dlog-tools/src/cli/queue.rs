@@ -62,7 +62,13 @@ pub enum QueueCommand {
     /// List the jobs that are dead, delayed or locked
     Jobs(dead::JobsArgs),
     /// Give dead jobs fresh deliveries, in place or from the dead-letter topic
-    Retry(dead::DeadArgs),
+    Retry {
+        #[command(flatten)]
+        dead: dead::DeadArgs,
+        /// Also send dead letters back to compacted topics, where they replace newer values
+        #[arg(long)]
+        overwrite: bool,
+    },
     /// Give up the dead jobs that a queue keeps itself
     Discard {
         #[command(flatten)]
@@ -149,7 +155,7 @@ pub fn run(command: QueueCommand) -> anyhow::Result<Exit> {
         QueueCommand::Delete(args) => group::run_for(group::GroupCommand::Delete(args), group::Kind::Queue),
         QueueCommand::Describe(args) => runtime::run_until_interrupted(describe(args)),
         QueueCommand::Jobs(args) => runtime::run_until_interrupted(dead::list(args)),
-        QueueCommand::Retry(args) => dead::retry(&args),
+        QueueCommand::Retry { dead, overwrite } => dead::retry(&dead, overwrite),
         QueueCommand::Discard { dead, confirm } => dead::discard(&dead, confirm),
         QueueCommand::Work(args) => runtime::run(work::work(args)),
         QueueCommand::Take(args) => runtime::run_until_interrupted(jobs::take(args)),
@@ -199,8 +205,15 @@ fn change(args: &ChangeArgs, mode: v1::QueueMode) -> anyhow::Result<Exit> {
                 .with_context(|| format!("can't create queue {shown}"))?;
             out::note(format!("created queue {shown}"));
         } else {
+            let before = if args.dead_letter.is_some() { admin.describe_queue(queue).await.ok() } else { None };
             admin.alter_queue(queue, &topics, &settings).await.with_context(|| format!("can't alter queue {shown}"))?;
             out::note(format!("altered queue {shown}"));
+            if let Some(old) = before.and_then(|it| it.dead_letter).filter(|old| Some(old) != args.dead_letter.as_ref())
+            {
+                out::note(format!(
+                    "warning: `dlog queue retry` finds the letters in {old} only with that dead-letter topic"
+                ));
+            }
         }
         for topic in started {
             let seek = text::command("dlog queue seek", &[queue], &text::flag("--topic", &topic));

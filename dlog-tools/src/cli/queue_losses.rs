@@ -1,7 +1,10 @@
 //! Says which jobs of queues a command takes away, since no count of a queue shows them afterwards.
 
+use super::backup::create::sees_all;
+use super::queue::progress_of;
 use dlog_client::queue::{JobCounts, QueueDescription};
-use dlog_client::{Admin, Error, ErrorCode};
+use dlog_client::v1::{JobRange, JobState};
+use dlog_client::{Admin, Client, Error, ErrorCode};
 use dlog_core::text::escape;
 use futures_util::future::join_all;
 use std::collections::BTreeMap;
@@ -12,7 +15,12 @@ use std::time::Duration;
 const WAIT: Duration = Duration::from_secs(5);
 
 /// All queues of a cluster, as far as it has told them.
-pub struct Queues(Vec<Result<QueueDescription, Unknown>>);
+pub struct Queues(Vec<Result<Known, Unknown>>);
+
+struct Known {
+    queue: QueueDescription,
+    dead: Vec<JobRange>,
+}
 
 struct Unknown {
     who: String,
@@ -20,7 +28,8 @@ struct Unknown {
 }
 
 impl Queues {
-    pub async fn find(admin: &Admin) -> Queues {
+    pub async fn find(client: &Client) -> Queues {
+        let admin = &client.admin();
         let mut groups = match in_time(admin.list_groups()).await {
             Ok(groups) => groups,
             Err(why) => return Queues(vec![Err(Unknown { who: "a queue".into(), why })]),
@@ -30,23 +39,39 @@ impl Queues {
             let described = async {
                 match admin.describe_queue(name).await {
                     Err(error) if error.code() == ErrorCode::UnknownGroup => Ok(None),
-                    described => described.map(Some),
+                    Err(error) => Err(error),
+                    Ok(queue) => Ok(Some(Known { queue, dead: dead_jobs(admin, name).await? })),
                 }
             };
             in_time(described).await.map_err(|why| Unknown { who: format!("queue {}", escape(name)), why }).transpose()
         };
-        Queues(join_all(groups.iter().map(|group| describe(&group.group))).await.into_iter().flatten().collect())
+        let mut all =
+            Vec::from_iter(join_all(groups.iter().map(|group| describe(&group.group))).await.into_iter().flatten());
+        if let Ok(Ok(false)) = tokio::time::timeout(WAIT, sees_all(client)).await {
+            all.push(Err(Unknown { who: "somebody else's queue".into(), why: "this login has no role".into() }));
+        }
+        Queues(all)
     }
 
     /// All queues, or an error if any is unknown.
     pub fn all(self) -> anyhow::Result<Vec<QueueDescription>> {
         let unknown = |Unknown { who, why }| anyhow::anyhow!("the topics of {who} are unknown: {why}");
-        self.0.into_iter().map(|queue| queue.map_err(unknown)).collect()
+        self.0.into_iter().map(|queue| queue.map(|known| known.queue).map_err(unknown)).collect()
     }
 
     /// The warnings for a topic that loses these offsets of its partitions.
     pub fn of_trim(&self, topic: &str, cuts: &BTreeMap<u32, Range<u64>>) -> Vec<String> {
-        self.warnings(topic, |queue| {
+        let unfinished = self.warnings(topic, |queue| {
+            // After a retry, the queue that has its progress gives the warning.
+            let mut all = self.0.iter().flatten().map(|known| &known.queue);
+            if queue.dead_letter.as_deref() == Some(topic)
+                && !all.any(|it| it.queue == progress_of(&queue.queue) && it.topics.iter().any(|own| own == topic))
+            {
+                return Some(format!(
+                    "warning: queue {} loses dead letters that were never retried",
+                    escape(&queue.queue)
+                ));
+            }
             let lost = queue.partitions.iter().filter(|one| one.topic == topic).filter_map(|one| {
                 let (cut, jobs) = (cuts.get(&one.partition)?, one.jobs);
                 let unfinished = jobs.ready.map_or(u64::MAX, |ready| ready + jobs.locked + jobs.delayed + jobs.dying);
@@ -55,19 +80,35 @@ impl Queues {
             let (name, lost) = (escape(&queue.queue), lost.sum::<u64>());
             (lost > 0)
                 .then(|| format!("warning: queue {name} loses up to {lost} unfinished jobs; --finished keeps them"))
-        })
+        });
+        [unfinished, self.of_dead_jobs(topic, |partition| cuts.get(&partition).cloned().unwrap_or_default())].concat()
     }
 
     /// The warnings for a topic that is about to be deleted.
     pub fn of_deletion(&self, topic: &str) -> Vec<String> {
-        self.warnings(topic, |queue| {
+        let unfinished = self.warnings(topic, |queue| {
             let name = escape(&queue.queue);
             if queue.dead_letter.as_deref() == Some(topic) {
                 return Some(format!("warning: without {topic}, queue {name} can't finish its dead jobs"));
             }
             let jobs = unfinished(queue, |of, _| of == topic)?;
             Some(format!("warning: with {topic}, queue {name} loses {jobs}"))
-        })
+        });
+        [unfinished, self.of_dead_jobs(topic, |_| 0..u64::MAX)].concat()
+    }
+
+    /// The warnings for the dead jobs among the offsets that each partition loses.
+    fn of_dead_jobs(&self, topic: &str, cut: impl Fn(u32) -> Range<u64>) -> Vec<String> {
+        let in_cut = |jobs: &JobRange| {
+            let cut = cut(jobs.partition);
+            cut.end.min(jobs.end).saturating_sub(cut.start.max(jobs.first))
+        };
+        let warning = |Known { queue, dead }: &Known| {
+            let lost = dead.iter().filter(|jobs| jobs.topic == topic).map(in_cut).sum::<u64>();
+            let name = escape(&queue.queue);
+            (lost > 0).then(|| format!("warning: queue {name} loses {lost} dead jobs, which then can't be retried"))
+        };
+        self.0.iter().flatten().filter_map(warning).collect()
     }
 
     /// The warnings for a topic that is compacted from now on.
@@ -97,10 +138,23 @@ impl Queues {
 
     fn warnings(&self, topic: &str, warning: impl Fn(&QueueDescription) -> Option<String>) -> Vec<String> {
         let of_queue = |queue: &Result<_, _>| match queue {
-            Ok(queue) => warning(queue),
+            Ok(Known { queue, .. }) => warning(queue),
             Err(Unknown { who, why }) => Some(format!("warning: it is unknown whether {who} uses {topic}: {why}")),
         };
         self.0.iter().filter_map(of_queue).collect()
+    }
+}
+
+/// The dead jobs that a queue keeps itself. It keeps none until the upgrade is finished, or once it
+/// is deleted.
+pub async fn dead_jobs(admin: &Admin, queue: &str) -> Result<Vec<JobRange>, Error> {
+    match admin.list_jobs(queue, JobState::Dead).await {
+        Err(error)
+            if matches!(error.code(), ErrorCode::UnknownGroup | ErrorCode::GroupInUse | ErrorCode::Unsupported) =>
+        {
+            Ok(Vec::new())
+        }
+        listed => Ok(listed?.jobs),
     }
 }
 
@@ -136,13 +190,13 @@ pub fn of_replaced_jobs(queue: &str, topic: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use dlog_client::{Client, ClientOptions};
+    use dlog_client::ClientOptions;
 
     #[tokio::test]
     async fn queues_that_can_not_be_listed_do_not_pass_for_none() {
         let options = ClientOptions::new(["127.0.0.1:1"]).with_timeout(Duration::from_millis(50));
-        let admin = Client::lazy(options, None).expect("it has a server").admin();
-        let queues = Queues::find(&admin).await;
+        let client = Client::lazy(options, None).expect("it has a server");
+        let queues = Queues::find(&client).await;
         for warnings in [queues.of_deletion("t"), queues.of_compaction("t")] {
             assert!(warnings.concat().contains("it is unknown whether a queue uses t"), "{warnings:?}");
         }

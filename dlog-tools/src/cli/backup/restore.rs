@@ -132,7 +132,7 @@ impl Restore {
         if plans.iter().all(|plan| plan.missing_records() == 0) {
             return;
         }
-        let queues = Queues::find(&self.client.admin()).await;
+        let queues = Queues::find(&self.client).await;
         for plan in plans.iter().filter(|plan| plan.missing_records() > 0) {
             let has_start = |queue: &str| {
                 groups.iter().any(|it| it.group == queue && it.positions.iter().any(|at| at.is_in(&plan.topic)))

@@ -131,20 +131,38 @@ fn row(jobs: &JobRange, reason: Option<&str>) -> Vec<String> {
     [escape(&jobs.topic).into_owned(), jobs.partition.to_string(), offsets].into_iter().chain(others).collect()
 }
 
-pub fn retry(args: &DeadArgs) -> anyhow::Result<Exit> {
+pub fn retry(args: &DeadArgs, overwrites: bool) -> anyhow::Result<Exit> {
     let (queue, shown) = (args.queue.as_str(), escape(&args.queue));
-    runtime::run_change("the same command, which can be repeated", async {
+    runtime::run(async {
         let cannot = || format!("can't retry the dead jobs of queue {shown}");
-        let client = args.client.connect().await?;
-        let (kept, dead_letter) = find_dead(&client, queue).await.with_context(cannot)?;
-        let retried = client.admin().change_dead_jobs(queue, DeadJobsChange::Retry, &kept.jobs).await;
-        let (retried, mut resent) = (retried.with_context(cannot)?, Resent::default());
+        let in_place = async {
+            let client = args.client.connect().await?;
+            let (kept, dead_letter) = find_dead(&client, queue).await.with_context(cannot)?;
+            let retried = client.admin().change_dead_jobs(queue, DeadJobsChange::Retry, &kept.jobs).await;
+            anyhow::Ok((retried.with_context(cannot)?, client, kept, dead_letter))
+        };
+        let interrupted = || {
+            out::note("interrupted; the same command retries the others");
+            Ok(Exit::Interrupted)
+        };
+        let mut interrupts = runtime::Interrupts::listen()?;
+        let (retried, client, kept, dead_letter) = tokio::select! {
+            done = in_place => done?,
+            () = interrupts.next() => return interrupted(),
+        };
+        let mut resent = Resent::default();
         let result = match &dead_letter {
-            Some(topic) => Letters::open(&client, queue, topic).await.with_context(cannot)?.resend(&mut resent).await,
+            Some(topic) => {
+                let letters = Letters::open(&client, queue, topic).await.with_context(cannot)?;
+                letters.resend(overwrites, interrupts, &mut resent).await
+            }
             None => Ok(()),
         };
         out::note(format!("retried {} dead jobs of queue {shown}", retried + resent.sent));
         result.with_context(cannot)?;
+        if resent.is_interrupted {
+            return interrupted();
+        }
         Ok(if resent.empty > 0 { Exit::Failed } else { exit_with(&kept) })
     })
 }
@@ -165,7 +183,9 @@ pub fn discard(args: &DeadArgs, confirmed: Confirm) -> anyhow::Result<Exit> {
         let discarded = client.admin().change_dead_jobs(queue, DeadJobsChange::Discard, &kept.jobs).await;
         out::note(format!("discarded {} dead jobs of queue {shown}", discarded.with_context(cannot)?));
         if let Some(topic) = dead_letter {
-            out::note(format!("its dead letters stay in topic {topic}; `dlog topic trim` deletes them"));
+            out::note(format!(
+                "its dead letters stay in topic {topic}; `dlog topic trim` deletes them, and those of other queues"
+            ));
         }
         Ok(exit_with(&kept))
     })

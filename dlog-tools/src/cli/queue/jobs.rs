@@ -75,9 +75,14 @@ impl TakerArgs {
 }
 
 impl Taker {
+    /// The deliveries that have failed because their jobs didn't open.
+    pub fn unverified(&self) -> u64 {
+        self.unverified.load(Ordering::Relaxed)
+    }
+
     /// The exit code of a command that has had no other failure.
     pub fn exit(&self) -> Exit {
-        if self.unverified.load(Ordering::Relaxed) > 0 { Exit::Failed } else { Exit::Done }
+        if self.unverified() > 0 { Exit::Failed } else { Exit::Done }
     }
 }
 

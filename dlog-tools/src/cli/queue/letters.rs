@@ -3,8 +3,10 @@
 //! The start of a second queue, `QUEUE.retried`, says which were sent. A group's offsets would expire, and old
 //! letters would then be sent again.
 
+use crate::cli::queue_losses::compacts;
+use crate::cli::runtime::Interrupts;
 use crate::format::out;
-use anyhow::Context;
+use anyhow::{Context, bail};
 use dlog_client::queue::QueueSettings;
 use dlog_client::v1::GroupPosition;
 use dlog_client::{
@@ -13,26 +15,30 @@ use dlog_client::{
 };
 use dlog_core::text::{command, flag};
 use dlog_protocol::dead_letter::{self, NOT_COPIED, Origin};
+use futures_util::FutureExt;
 use std::collections::BTreeMap;
 
-/// So many letters are sent before the start follows. An interruption may send them twice.
-const LETTERS_AT_ONCE: usize = 5_000;
+/// So many letters are sent before the start follows. After `kill -9` they may be sent twice.
+const LETTERS_AT_ONCE: usize = 1_000;
 
 pub struct Letters<'a> {
     client: &'a Client,
     queue: &'a str,
     topic: &'a str,
     consumer: Consumer,
+    /// Whether each of the jobs' topics is compacted.
+    compacted: BTreeMap<String, bool>,
 }
 
 /// A letter that was read: its partition and offset, and its job on the way back if it is sent.
-type Sent = (u32, u64, Result<Option<Delivery>, Error>);
+type Sent = (u32, u64, anyhow::Result<Option<Delivery>>);
 
 #[derive(Default)]
 pub struct Resent {
     pub sent: u64,
     /// Letters without their job's record.
     pub empty: u64,
+    pub is_interrupted: bool,
 }
 
 /// The queue whose starts say which of a queue's letters were sent back.
@@ -51,7 +57,13 @@ impl<'a> Letters<'a> {
         let starts = BTreeMap::<u32, Offset>::from_iter(own.map(|it| (it.partition, it.start)));
         let options =
             ConsumerOptions { read: ReadLevel::Linearizable, on_gap: OnGap::Earliest, ..ConsumerOptions::new(topic) };
-        Ok(Letters { client, queue, topic, consumer: client.consumer_at(options, &starts).await? })
+        Ok(Letters {
+            client,
+            queue,
+            topic,
+            consumer: client.consumer_at(options, &starts).await?,
+            compacted: BTreeMap::new(),
+        })
     }
 
     /// The next record, with its origin if it is one of this queue's letters.
@@ -65,20 +77,30 @@ impl<'a> Letters<'a> {
     }
 
     /// Sends each job to its own topic and partition, and passes its letter once that is acknowledged.
-    pub async fn resend(mut self, resent: &mut Resent) -> anyhow::Result<()> {
+    /// A signal ends it once the start has followed.
+    pub async fn resend(
+        mut self,
+        overwrites: bool,
+        mut interrupts: Interrupts,
+        resent: &mut Resent,
+    ) -> anyhow::Result<()> {
         let (admin, progress) = (self.client.admin(), progress_of(self.queue));
         admin.ensure_queue(&progress, &[self.topic], &QueueSettings::default()).await?;
         let options = ProducerOptions { create_missing: false, ..ProducerOptions::default() };
         let producer = self.client.fail_stop_producer(options)?;
         loop {
-            let all = self.send_some(&producer, resent).await?;
+            if tokio::task::unconstrained(interrupts.next()).now_or_never().is_some() {
+                resent.is_interrupted = true;
+                return Ok(());
+            }
+            let all = self.send_some(&producer, overwrites, resent).await?;
             if all.is_empty() {
                 return Ok(());
             }
             let (mut passed, mut failed) = (BTreeMap::new(), BTreeMap::new());
             for (partition, offset, sent) in all {
                 let acknowledged = match sent {
-                    Ok(Some(delivery)) => delivery.await.map(|_| resent.sent += 1),
+                    Ok(Some(delivery)) => delivery.await.map(|_| resent.sent += 1).map_err(anyhow::Error::from),
                     other => other.map(drop),
                 };
                 match acknowledged {
@@ -100,13 +122,28 @@ impl<'a> Letters<'a> {
             if let Some((partition, (offset, error))) = failed.pop_first() {
                 let place = flag("--topic", &format!("{}:{partition}", self.topic));
                 let skip = command("dlog queue seek", &[&progress], &format!("{place} --to {}", offset + 1));
-                out::note(format!("the same command goes on with the others; `{skip}` gives the next one up"));
+                out::note(format!(
+                    "repeat the command once the cause is removed, or after `{skip}` gives that letter up"
+                ));
                 return Err(error).context(format!("letter {offset} of {}/{partition} was not sent", self.topic));
             }
         }
     }
 
-    async fn send_some(&mut self, producer: &Producer, resent: &mut Resent) -> Result<Vec<Sent>, Error> {
+    async fn is_compacted(&mut self, topic: &str) -> Result<bool, Error> {
+        if !self.compacted.contains_key(topic) {
+            let config = self.client.admin().describe_topic(topic).await?.config;
+            self.compacted.insert(topic.to_owned(), compacts(&config));
+        }
+        Ok(self.compacted[topic])
+    }
+
+    async fn send_some(
+        &mut self,
+        producer: &Producer,
+        overwrites: bool,
+        resent: &mut Resent,
+    ) -> Result<Vec<Sent>, Error> {
         let mut all = Vec::<Sent>::new();
         while all.len() < LETTERS_AT_ONCE
             && all.last().is_none_or(|(.., sent)| sent.is_ok())
@@ -125,7 +162,16 @@ impl<'a> Letters<'a> {
                 Some(origin) => {
                     dead_letter::strip(&mut record);
                     let job = Record { timestamp: TimestampMs::NONE, ..record };
-                    producer.send(&origin.topic, Some(origin.partition), job).await.map(Some)
+                    let send = async {
+                        if !overwrites && self.is_compacted(&origin.topic).await? {
+                            bail!(
+                                "{} is compacted, so the job would replace a newer value of its key; --overwrite allows that",
+                                origin.topic
+                            );
+                        }
+                        Ok(Some(producer.send(&origin.topic, Some(origin.partition), job).await?))
+                    };
+                    send.await
                 }
             };
             all.push((partition, offset.0, sent));

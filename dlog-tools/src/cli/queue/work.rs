@@ -106,6 +106,7 @@ pub async fn work(args: WorkArgs) -> anyhow::Result<Exit> {
     let Crew { accepted, released, rejected, used_up, locks_lost, unsettled, .. } = crew;
     let others = [
         (used_up, "dead after their last delivery"),
+        (taker.unverified(), "failed deliveries of jobs that didn't open"),
         (locks_lost, "whose locks had ended"),
         (unsettled, "with an unknown result"),
     ];
@@ -113,7 +114,7 @@ pub async fn work(args: WorkArgs) -> anyhow::Result<Exit> {
         others.iter().filter(|(count, _)| *count > 0).map(|(count, what)| format!(", {count} {what}")),
     );
     out::note(format!("{accepted} accepted, {released} released, {rejected} rejected{others}"));
-    if rejected + used_up > 0 {
+    if rejected + used_up + taker.unverified() > 0 {
         let retry = command("dlog queue retry", &[&args.taker.queue], "--dead");
         out::note(format!("`{retry}` gives dead jobs fresh deliveries"));
     }

@@ -2,10 +2,9 @@
 
 use crate::cli::backup::create::sees_all;
 use crate::cli::queue::progress_of;
-use crate::cli::queue_losses::Queues;
+use crate::cli::queue_losses::{Queues, dead_jobs};
 use anyhow::{Context, ensure};
-use dlog_client::v1::{JobRange, JobState};
-use dlog_client::{Admin, Client, Error, ErrorCode};
+use dlog_client::{Admin, Client, Error};
 use dlog_core::text::escape;
 use std::collections::BTreeMap;
 
@@ -22,7 +21,7 @@ impl Readers {
             "this login may not see all groups; --finished needs the role viewer or admin"
         );
         let (admin, mut readers) = (client.admin(), BTreeMap::new());
-        let queues = Queues::find(&admin).await.all()?;
+        let queues = Queues::find(client).await.all()?;
         for queue in &queues {
             let name = format!("queue {}", escape(&queue.queue));
             if queue.topics.iter().any(|own| own == topic) {
@@ -64,12 +63,4 @@ async fn of_queue(admin: &Admin, queue: &str, topic: &str) -> Result<Starts, Err
         starts.entry(dead.partition).and_modify(|start| *start = dead.first.min(*start));
     }
     Ok(starts)
-}
-
-async fn dead_jobs(admin: &Admin, queue: &str) -> Result<Vec<JobRange>, Error> {
-    match admin.list_jobs(queue, JobState::Dead).await {
-        // Queues keep none until the upgrade is finished.
-        Err(error) if error.code() == ErrorCode::Unsupported => Ok(Vec::new()),
-        listed => Ok(listed?.jobs),
-    }
 }

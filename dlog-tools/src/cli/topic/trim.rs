@@ -88,7 +88,7 @@ async fn trim_now(args: TrimArgs) -> anyhow::Result<Exit> {
     }
     if !args.finished {
         let offsets = cuts.iter().map(|cut| (cut.partition, cut.log_start..cut.to)).collect();
-        Queues::find(&client.admin()).await.of_trim(name, &offsets).into_iter().for_each(out::note);
+        Queues::find(&client).await.of_trim(name, &offsets).into_iter().for_each(out::note);
     }
     if args.dry_run {
         for Cut { partition, log_start, to, records, has_transactions } in cuts {

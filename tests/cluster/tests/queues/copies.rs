@@ -93,3 +93,26 @@ fn a_mirror_keeps_the_start_and_the_settings() {
     assert_copied(&source, &target);
     [source, target].into_iter().for_each(Cluster::finish);
 }
+
+#[test]
+fn a_restore_neither_drops_retried_jobs_nor_makes_accepted_ones_dead() {
+    let turn = Turn::take("queue-restore-retried");
+    let cluster = with_queue(&turn, 2, "--lock 1h");
+    ok(&cluster, &format!("queue reject q {}", receipts(&take(&cluster, "-n 2"))));
+    let folder = turn.dir().join("backup").display().to_string();
+    ok(&cluster, &format!("cluster backup {folder}"));
+    let restore = || ok(&cluster, &format!("cluster restore {folder}"));
+    for topic in ["the original", "a restored one"] {
+        ok(&cluster, "queue retry q --dead").expect_says(&["retried 2"]);
+        restore();
+        let jobs = take(&cluster, "-n 9");
+        assert_eq!(numbers(&jobs), [0, 1], "in {topic}");
+        ok(&cluster, &format!("queue accept q {}", receipts(&jobs)));
+        restore();
+        ok(&cluster, "queue retry q --dead").expect_says(&["retried 0"]);
+        ok(&cluster, "topic delete t --yes");
+        restore();
+    }
+    ok(&cluster, "queue delete q --yes").expect_says(&["2 dead jobs"]);
+    cluster.finish();
+}

@@ -1,7 +1,8 @@
 //! A failed job is never gone in silence: it is shown, listed and retried.
 
 use super::{await_counts, coordinator, dlog, numbers, ok, produce, receipts, take, with_queue};
-use dlog_cluster_tests::{Cluster, Scrape, Turn, wait};
+use dlog_cluster_tests::process::Process;
+use dlog_cluster_tests::{Cluster, Scrape, Turn, verb, wait};
 use serde_json::Value;
 
 fn listed(cluster: &Cluster, state: &str) -> Vec<u64> {
@@ -60,7 +61,8 @@ fn that_are_trimmed_are_reported_and_those_that_are_discarded_are_not() {
     let cluster = with_queue(&turn, 4, "");
     settle(&cluster, "reject", &take(&cluster, "-n 4"));
     cluster.dlog(["produce", "t", "--format", "json"]).stdin(r#"{"timestamp":1700000000000,"value":"old"}"#).ok();
-    ok(&cluster, "topic trim t --to 1 --yes");
+    ok(&cluster, "topic delete t --dry-run").expect_says(&["queue q loses 4 dead jobs"]);
+    ok(&cluster, "topic trim t --to 1 --yes").expect_says(&["queue q loses 1 dead jobs"]);
     assert!(cluster.wait_reason("queue_dropped_jobs").to_string().contains("1 dead jobs can't be retried"));
     cluster.wait_reason("queue_behind");
     let scrape = Scrape::of(&cluster.nodes[0]);
@@ -108,5 +110,36 @@ fn in_a_topic_open_and_go_back_to_their_partitions_once_these_take_them() {
     ok(&cluster, "queue retry q --dead").expect_says(&["retried 0"]);
     let again = take(&cluster, &format!("-n 9 --decrypt-with {key}"));
     assert!(numbers(&again) == [2, 1] && again.iter().all(|job| job["partition"] == 1), "{again:?}");
+    cluster.finish();
+}
+
+#[test]
+fn of_a_compacted_topic_replace_no_newer_value_unasked() {
+    let turn = Turn::take("queue-overwrite");
+    let cluster = with_queue(&turn, 0, "--dead-letter failed --lock 1h");
+    ok(&cluster, "topic alter t --config cleanup.policy=compact");
+    produce(&cluster, "t --key k", 0..1);
+    settle(&cluster, "reject", &take(&cluster, ""));
+    await_counts(&cluster, &[("dead", 1)]);
+    ok(&cluster, "topic trim failed --to 1 --dry-run").expect_says(&["never retried"]);
+    dlog(&cluster, "queue retry q --dead --timeout 60s").expect_code(1).expect_says(&["retried 0", "--overwrite"]);
+    ok(&cluster, "queue retry q --dead --overwrite").expect_says(&["retried 1"]);
+    ok(&cluster, "queue alter q --dead-letter=").expect_says(&["letters in failed"]);
+    cluster.finish();
+}
+
+#[test]
+fn in_a_topic_are_sent_once_although_their_retry_is_interrupted() {
+    let turn = Turn::take("queue-interrupted");
+    let cluster = with_queue(&turn, 0, "--dead-letter failed");
+    let origin = ["topic=t", "partition=0", "offset=0", "group=q", "delivery.count=1", "message=m"];
+    produce(&cluster, &format!("failed{}", origin.map(|it| format!(" -H __dlq.errors.{it}")).concat()), 0..20_000);
+    let line = "queue retry q --dead --timeout 60s";
+    let mut retry = Process::start(verb::command(&cluster.servers()).args(line.split(' ')), &turn.dir().join("retry"));
+    ok(&cluster, "consume t --follow -n 1");
+    retry.signal(rustix::process::Signal::TERM);
+    retry.wait("it ends", wait::LONG);
+    ok(&cluster, line);
+    await_counts(&cluster, &[("ready", 20_000)]);
     cluster.finish();
 }

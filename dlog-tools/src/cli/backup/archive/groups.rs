@@ -128,14 +128,8 @@ async fn dead_jobs(admin: &Admin, group: &str, is_queue: bool) -> anyhow::Result
     if !is_queue {
         return Ok(Vec::new());
     }
-    match admin.list_jobs(group, v1::JobState::Dead).await {
-        Err(error)
-            if matches!(error.code(), ErrorCode::UnknownGroup | ErrorCode::GroupInUse | ErrorCode::Unsupported) =>
-        {
-            Ok(Vec::new())
-        }
-        listed => Ok(listed.with_context(|| format!("can't read the dead jobs of queue {}", escape(group)))?.jobs),
-    }
+    let dead = crate::cli::queue_losses::dead_jobs(admin, group).await;
+    dead.with_context(|| format!("can't read the dead jobs of queue {}", escape(group)))
 }
 
 impl Archive {

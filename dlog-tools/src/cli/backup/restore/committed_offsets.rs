@@ -33,17 +33,56 @@ pub async fn start_queues(
         groups.iter().filter(|group| group.queue.as_ref().is_some_and(|it| it.topics.contains(&plan.topic.name)))
     {
         let existing = queues::existing(&client.admin(), &group.group).await?;
-        if existing.is_some_and(|queue| queue.topics.contains(&plan.name))
-            && restore_one(client, archive, group, &plans).await? == Outcome::InUse
-        {
+        if existing.is_none_or(|queue| !queue.topics.contains(&plan.name)) {
+            continue;
+        }
+        // An earlier run may have ended between the starts and the dead jobs.
+        let is_empty = plan.missing_records() == plan.topic.records();
+        let group = &if is_empty { group.clone() } else { ahead_of_queue(client, archive, group, &plans).await? };
+        if restore_one(client, archive, group, &plans).await? == Outcome::InUse {
             bail!(
                 "queue {} has locked jobs or members, so its start can't be set, and its workers would repeat finished \
                  jobs\nnext: stop its workers, and run the same command again",
                 escape(&group.group)
             );
         }
+        queues::restore_dead_jobs(client, archive, group, &plans).await?;
     }
     Ok(())
+}
+
+/// The saved starts that a queue which exists has not reached by itself. In the other partitions it knows better
+/// which jobs are finished or dead. Its start says nothing there, since a retry moves that back.
+async fn ahead_of_queue(
+    client: &Client,
+    archive: &Archive,
+    group: &GroupFile,
+    plans: &Plans<'_>,
+) -> anyhow::Result<GroupFile> {
+    let known = client.admin().describe_queue(&group.group).await?.partitions;
+    let (mut positions, mut left_dead) = (Vec::new(), 0);
+    for at in &group.positions {
+        let Some(plan) = plans.get(at.topic.as_str()).filter(|plan| at.is_in(&plan.topic)) else { continue };
+        let is_ahead = match known.iter().find(|own| own.topic == plan.name && own.partition == at.partition) {
+            None => true,
+            Some(_) if plan.is_original => continue,
+            Some(own) => {
+                tokio::task::block_in_place(|| restored(archive, plan, at))?.is_some_and(|it| it.offset > own.next.0)
+            }
+        };
+        if is_ahead {
+            positions.push(at.clone());
+        } else if plan.is_done() {
+            left_dead += at.dead.iter().map(|[first, end]| end - first).sum::<u64>();
+        }
+    }
+    if left_dead > 0 {
+        out::note(format!(
+            "queue {} keeps its own dead jobs; to get the backup's {left_dead} instead, delete it and restore again",
+            escape(&group.group)
+        ));
+    }
+    Ok(GroupFile { positions, ..group.clone() })
 }
 
 /// Sets the committed offsets of all groups in these topics, and returns how many groups changed.
@@ -76,9 +115,13 @@ pub async fn restore(
         let cannot = || format!("can't restore queue {}", escape(&group.group));
         let existing = queues::existing(&admin, &group.group).await.with_context(cannot)?;
         let plans = queues::joining(&by_name, existing.as_ref());
-        count(group, restore_one(client, archive, group, &plans).await?);
+        let ahead = match existing {
+            Some(_) => &ahead_of_queue(client, archive, group, &plans).await.with_context(cannot)?,
+            None => group,
+        };
+        count(group, restore_one(client, archive, ahead, &plans).await?);
         queues::restore(&admin, &group.group, queue, &plans, existing.is_some()).await.with_context(cannot)?;
-        queues::restore_dead_jobs(client, archive, group, &plans, existing.is_some()).await.with_context(cannot)?;
+        queues::restore_dead_jobs(client, archive, ahead, &plans).await.with_context(cannot)?;
         queues::warn_of_finished_jobs(group, &plans, existing.as_ref());
     }
     Ok(moved)

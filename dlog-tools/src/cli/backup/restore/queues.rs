@@ -53,13 +53,10 @@ pub async fn restore_dead_jobs(
     archive: &Archive,
     group: &GroupFile,
     plans: &Plans<'_>,
-    has_existed: bool,
 ) -> anyhow::Result<()> {
     let (admin, mut jobs) = (client.admin(), Vec::new());
     for at in group.positions.iter().filter(|at| !at.dead.is_empty()) {
-        // A queue that was never lost knows better which of them are still dead.
-        let is_needed = |plan: &&&TopicPlan| at.is_in(&plan.topic) && !(plan.is_original && has_existed);
-        let Some(plan) = plans.get(at.topic.as_str()).filter(is_needed) else { continue };
+        let Some(plan) = plans.get(at.topic.as_str()).filter(|plan| at.is_in(&plan.topic)) else { continue };
         let (topic_id, partition) = (admin.topic_id(&plan.name).await?.0, at.partition);
         let ranges = tokio::task::block_in_place(|| restored_ranges(archive, plan, at))?;
         let ranges = ranges.into_iter().filter(|[first, end]| first < end);
