@@ -10,7 +10,6 @@ pub use encode::encode;
 
 use crate::FieldType;
 use crate::times::Temporal;
-use serde_json::Value;
 
 /// The place of a type in [`Avro::types`].
 type Id = usize;
@@ -19,6 +18,7 @@ pub struct Avro {
     /// Each with the name that it has as the branch of a union.
     types: Vec<(String, Type)>,
     root: Id,
+    pub conflict: Option<String>,
 }
 
 enum Type {
@@ -56,7 +56,7 @@ struct Field {
     name: String,
     kind: Id,
     /// In Avro's own JSON form, which differs from that of lines.
-    default: Option<Value>,
+    default: Option<String>,
 }
 
 impl Avro {

@@ -7,7 +7,7 @@ mod validator;
 pub use validator::Validator;
 
 use crate::error::{Error, Result};
-use crate::{Decoded, limits};
+use crate::{Decoded, limits, nesting};
 use serde::de::IgnoredAny;
 
 pub fn decode(data: &[u8]) -> Result<Decoded> {
@@ -18,23 +18,12 @@ pub fn decode(data: &[u8]) -> Result<Decoded> {
     check_limits(data)?;
     // In valid JSON, a line break stands only between tokens.
     let json = data.iter().copied().filter(|byte| !matches!(byte, b'\n' | b'\r')).collect();
-    Ok(Decoded { json, message: None, is_complete: true })
+    Ok(Decoded { json, message: None, also_fits: None, is_complete: true })
 }
 
 /// Checks the size and the levels of valid JSON.
 fn check_limits(json: &[u8]) -> Result<()> {
-    let mut level = 0;
-    let mut in_string = false;
-    let mut bytes = json.iter();
-    while let Some(byte) = bytes.next() {
-        match (byte, in_string) {
-            (b'\\', _) => _ = bytes.next(),
-            (b'"', _) => in_string = !in_string,
-            (b'[' | b'{', false) => level = limits::deeper(level)?,
-            (b']' | b'}', false) => level = level.saturating_sub(1),
-            _ => {}
-        }
-    }
+    limits::deeper(nesting::measure(json).levels.saturating_sub(1))?;
     limits::check_json(json.len())
 }
 

@@ -9,6 +9,7 @@ mod frame;
 mod input;
 mod json;
 pub mod limits;
+mod nesting;
 mod numbers;
 mod output;
 mod protobuf;
@@ -20,7 +21,7 @@ pub use frame::{Frame, SchemaId};
 
 use avro::Avro;
 use error::Result;
-use protobuf::{Message, Protobuf};
+use protobuf::Protobuf;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -39,6 +40,24 @@ impl Kind {
             Kind::Avro => "avro",
             Kind::Protobuf => "protobuf",
             Kind::Json => "json",
+        }
+    }
+
+    /// Whether two texts differ only in their spaces, and in the order of the keys of JSON.
+    pub fn is_same(self, one: &str, other: &str) -> bool {
+        fn tokens(text: &str) -> impl Iterator<Item = &[u8]> {
+            let is_word = |byte: &u8| byte.is_ascii_alphanumeric() || *byte == b'_';
+            // The end of a line counts if it may end a comment.
+            let ends_lines = text.contains("//");
+            let all = text.trim().as_bytes().chunk_by(move |a, b| is_word(a) && is_word(b));
+            all.filter(move |token| !token[0].is_ascii_whitespace() || (ends_lines && token[0] == b'\n'))
+        }
+        match self {
+            _ if one == other => true,
+            Kind::Protobuf => tokens(one).eq(tokens(other)),
+            Kind::Avro | Kind::Json => {
+                nesting::parse_schema(one).is_ok_and(|one| nesting::parse_schema(other) == Ok(one))
+            }
         }
     }
 }
@@ -80,6 +99,8 @@ pub struct Decoded {
     pub json: Vec<u8>,
     /// The full name of its Protobuf message.
     pub message: Option<String>,
+    /// Another message that the data fits, and that clients other than Java mean by its path.
+    pub also_fits: Option<String>,
     /// False if the data has more than the JSON, such as fields that the schema doesn't know.
     pub is_complete: bool,
 }
@@ -89,7 +110,7 @@ pub struct Codec(Compiled);
 
 enum Compiled {
     Avro(Arc<Avro>),
-    Protobuf(Protobuf),
+    Protobuf(Arc<Protobuf>),
     Json(Schema),
 }
 
@@ -98,13 +119,18 @@ impl Codec {
     ///
     /// # Errors
     /// If the schema is invalid, or beyond the [`limits`].
-    pub fn new(schema: &Schema, import: impl Fn(&str) -> Option<String> + 'static) -> Result<Codec> {
+    pub fn new(schema: &Schema, import: impl Fn(&str) -> Option<String>) -> Result<Codec> {
         limits::check_schema(schema.bytes(), schema.references.len())?;
         Ok(Codec(match schema.kind {
             Kind::Avro => Compiled::Avro(Arc::new(Avro::parse(schema)?)),
-            Kind::Protobuf => Compiled::Protobuf(Protobuf::compile(schema, import)?),
+            Kind::Protobuf => Compiled::Protobuf(Arc::new(Protobuf::compile(schema, import)?)),
             Kind::Json => Compiled::Json(schema.clone()),
         }))
+    }
+
+    /// A type that the schema defines twice, differently, so that its readers may disagree.
+    pub fn conflict(&self) -> Option<&str> {
+        if let Compiled::Avro(avro) = &self.0 { avro.conflict.as_deref() } else { None }
     }
 
     pub fn kind(&self) -> Kind {
@@ -129,7 +155,7 @@ impl Codec {
     pub fn fields(&self, message: Option<&str>) -> Option<Vec<(String, FieldType)>> {
         match &self.0 {
             Compiled::Avro(avro) => avro.fields(),
-            Compiled::Protobuf(file) => file.message(message).ok()?.fields(),
+            Compiled::Protobuf(file) => file.fields(file.message(message).ok()?),
             Compiled::Json(_) => None,
         }
     }
@@ -143,8 +169,8 @@ impl Codec {
         let format = match (&self.0, message) {
             (Compiled::Protobuf(file), _) => {
                 let message = file.message(message)?;
-                message.write_path(&mut prefix);
-                Format::Protobuf(message)
+                file.write_path(message, &mut prefix);
+                Format::Protobuf(Arc::clone(file), message)
             }
             (_, Some(_)) => return Err(Error::new("only a Protobuf schema has messages")),
             (Compiled::Avro(avro), None) => Format::Avro(Arc::clone(avro)),
@@ -162,7 +188,7 @@ pub struct Encoder {
 
 enum Format {
     Avro(Arc<Avro>),
-    Protobuf(Message),
+    Protobuf(Arc<Protobuf>, protobuf::Id),
     Json(json::Validator),
 }
 
@@ -171,7 +197,7 @@ impl Encoder {
     pub fn takes_string(&self) -> bool {
         match &self.format {
             Format::Avro(avro) => avro.is_string(),
-            Format::Protobuf(_) => false,
+            Format::Protobuf(..) => false,
             Format::Json(validator) => validator.is_string(),
         }
     }
@@ -185,7 +211,7 @@ impl Encoder {
         out.extend_from_slice(&self.prefix);
         match &self.format {
             Format::Avro(avro) => avro::encode(avro, value, &mut out)?,
-            Format::Protobuf(message) => message.encode(value, &mut out)?,
+            Format::Protobuf(file, message) => file.encode(*message, value, 0, &mut out)?,
             Format::Json(validator) => {
                 validator.check(value, text)?;
                 out.extend_from_slice(text);

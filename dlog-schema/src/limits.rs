@@ -2,8 +2,13 @@
 
 use crate::error::{Error, Result};
 
-/// The text of a schema with its references. Compiling takes up to about forty times as much.
+/// The text of a schema with its references.
 pub const SCHEMA_BYTES_MAX: usize = 4 << 20;
+/// The types, fields, symbols and options of `.proto` files, or the objects and arrays of JSON. A
+/// parser takes up to 2 KiB for each.
+pub const DECLARATIONS_MAX: usize = 200_000;
+/// The levels of a schema in JSON. An optional record of Avro takes four for one level of data.
+pub const SCHEMA_LEVELS_MAX: usize = 5 * LEVELS_MAX;
 /// The references of a schema, also indirect ones. Each is a request to the registry.
 pub const REFERENCES_MAX: usize = 256;
 /// The bytes of a type's full name, which a compiler copies for each name in its scope.
@@ -27,6 +32,13 @@ pub fn check_schema(bytes: usize, references: usize) -> Result<()> {
     }
     if references > REFERENCES_MAX {
         return Err(Error::new(format!("the schema has more than {REFERENCES_MAX} references")));
+    }
+    Ok(())
+}
+
+pub(crate) fn check_declarations(count: usize) -> Result<()> {
+    if count > DECLARATIONS_MAX {
+        return Err(Error::new(format!("it has more than {DECLARATIONS_MAX} declarations")));
     }
     Ok(())
 }

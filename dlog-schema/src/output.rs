@@ -68,6 +68,6 @@ impl Output {
 
     pub fn finish(self, message: Option<String>) -> Result<Decoded> {
         limits::check_json(self.bytes.len())?;
-        Ok(Decoded { json: self.bytes, message, is_complete: self.is_complete })
+        Ok(Decoded { json: self.bytes, message, also_fits: None, is_complete: self.is_complete })
     }
 }

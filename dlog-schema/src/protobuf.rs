@@ -1,124 +1,155 @@
 //! Protobuf in its standard JSON form, but with the field names of the `.proto` file, integers of
-//! 64 bits as numbers, and sorted maps.
+//! 64 bits as numbers, and sorted maps. [`files`] parses a schema, and [`link`] makes a table of
+//! its messages, which [`decode`] and [`encode`] walk along with the data.
 
-mod compile;
+mod built_in;
 mod decode;
 mod encode;
+mod files;
 mod forms;
+mod link;
+mod paths;
+mod wire;
 
 use crate::error::{Error, Result};
-use crate::limits::PROTO_LEVELS_MAX;
-use crate::{Decoded, FieldType, Frame, varint};
+use crate::{FieldType, Schema};
 use forms::Form;
-use prost_reflect::{FieldDescriptor, FileDescriptor, Kind, MessageDescriptor};
-use serde_json::Value;
+use prost_types::field_descriptor_proto::Type;
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
 
-/// A compiled `.proto` file.
+/// The place of a message or an enum in its table.
+pub type Id = usize;
+
+/// A compiled `.proto` file, with all that it imports.
+#[derive(Clone, Default)]
 pub struct Protobuf {
-    file: FileDescriptor,
-    /// A descriptor lists the entries of map fields among the nested messages. Text doesn't, so
-    /// some clients count them in a path and others don't.
-    is_from_text: bool,
+    messages: Vec<Message>,
+    enums: Vec<Enum>,
+    /// The messages by their full names.
+    named: BTreeMap<Arc<str>, Id>,
+    /// The messages at the top level of the file itself.
+    roots: Vec<Id>,
 }
 
-pub struct Message(MessageDescriptor);
-
-impl Protobuf {
-    pub fn decode(&self, frame: &Frame<'_>) -> Result<Decoded> {
-        let mut data = frame.data;
-        let path = match frame.in_header {
-            Some([]) => vec![0],
-            Some(mut header) => read_path(&mut header)?,
-            None => read_path(&mut data)?,
-        };
-        let first = self.at(&path, true);
-        let second = self.at(&path, false).filter(|second| self.is_from_text && first.as_ref() != Some(second));
-        match (first, second) {
-            (Some(first), Some(second)) => {
-                let fits = |decoded: &Result<Decoded>| decoded.as_ref().is_ok_and(|decoded| decoded.is_complete);
-                let decoded = decode::decode(first, data);
-                if fits(&decoded) {
-                    decoded
-                } else {
-                    Some(decode::decode(second, data)).filter(fits).unwrap_or(decoded)
-                }
-            }
-            (Some(only), None) | (None, Some(only)) => decode::decode(only, data),
-            (None, None) => Err(Error::new(format!("the schema has no message at the path {path:?}"))),
-        }
-    }
-
-    fn at(&self, path: &[usize], counts_entries: bool) -> Option<MessageDescriptor> {
-        let (first, rest) = path.split_first()?;
-        let child = |parent: MessageDescriptor, index: &usize| {
-            let child = parent.child_messages().filter(|child| counts_entries || !child.is_map_entry()).nth(*index);
-            child.filter(|child| !child.is_map_entry())
-        };
-        rest.iter().try_fold(self.file.messages().nth(*first)?, child)
-    }
-
-    /// The message of this full name, or else the first.
-    pub fn message(&self, name: Option<&str>) -> Result<Message> {
-        let own = || {
-            let all = self.file.parent_pool().all_messages();
-            all.filter(|message| message.parent_file() == self.file && !message.is_map_entry())
-        };
-        let Some(name) = name else {
-            return self.file.messages().next().map(Message).ok_or_else(|| Error::new("the schema has no message"));
-        };
-        own().find(|message| message.full_name() == name.trim_start_matches('.')).map(Message).ok_or_else(|| {
-            let names = Vec::from_iter(own().map(|message| message.full_name().to_owned())).join(", ");
-            Error::new(format!("the schema has no message {name}, only {names:.500}"))
-        })
-    }
+#[derive(Clone, Default)]
+struct Message {
+    name: Arc<str>,
+    form: Form,
+    /// With its extensions, in the order of their numbers.
+    fields: Vec<Field>,
+    oneofs: Vec<String>,
+    parent: Option<Id>,
+    nested: Vec<Id>,
+    /// Whether it is the entry of a map. Then its fields are the key and the value.
+    is_entry: bool,
+    /// Whether the text has only `map<…>` for it.
+    is_implicit: bool,
+    /// The index of each field by both of its names. Only writers need it.
+    by_name: OnceLock<BTreeMap<String, usize>>,
 }
 
-/// Reads a count and so many indexes. A count of zero stands for the first message.
-fn read_path(data: &mut &[u8]) -> Result<Vec<usize>> {
-    let mut next = || {
-        let number = usize::try_from(varint::read_zigzag(data)?);
-        number.map_err(|_| Error::new("the path to the message has a negative number"))
-    };
-    match next()? {
-        0 => Ok(vec![0]),
-        count @ ..=PROTO_LEVELS_MAX => (0..count).map(|_| next()).collect(),
-        _ => Err(Error::new("the path to the message is too long")),
+#[derive(Clone)]
+struct Field {
+    name: String,
+    /// By default it is the name in camel case.
+    json_name: Option<String>,
+    number: u32,
+    kind: Kind,
+    oneof: Option<usize>,
+    is_repeated: bool,
+    is_required: bool,
+    is_packed: bool,
+    is_group: bool,
+    /// Without presence, a zero isn't written, and a missing field is read as zero.
+    has_presence: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Scalar(Type),
+    Enum(Id),
+    Message(Id),
+}
+
+#[derive(Clone)]
+struct Enum {
+    /// In the order of their numbers. Of several names for one number, the first is printed.
+    symbols: Vec<(i32, String)>,
+    /// Only an enum of proto3 holds numbers that have no name.
+    is_open: bool,
+    /// Whether it is `google.protobuf.NullValue`.
+    is_null: bool,
+}
+
+impl Enum {
+    fn name_of(&self, number: i32) -> Option<&str> {
+        let (found, name) = self.symbols.get(self.symbols.partition_point(|(known, _)| *known < number))?;
+        (*found == number).then_some(name)
     }
 }
 
 impl Message {
-    pub fn write_path(&self, out: &mut Vec<u8>) {
-        // In the descriptor's path, a field number stands before each index.
-        let mut path = Vec::from_iter(self.0.path().iter().skip(1).step_by(2));
-        if path == [&0] {
-            path.clear();
-        }
-        varint::write_zigzag(out, path.len() as i64);
-        path.into_iter().for_each(|index| varint::write_zigzag(out, (*index).into()));
-    }
-
-    pub fn encode(&self, value: &Value, out: &mut Vec<u8>) -> Result<()> {
-        encode::message(&self.0, value, 0, out)
-    }
-
-    pub fn fields(&self) -> Option<Vec<(String, FieldType)>> {
-        let fields = self.0.fields().map(|field| (field.name().to_owned(), type_of(&field)));
-        matches!(Form::of(&self.0), Form::Plain).then(|| fields.collect())
+    fn index_of(&self, number: u32) -> Option<usize> {
+        self.fields.binary_search_by_key(&number, |field| field.number).ok()
     }
 }
 
-fn type_of(field: &FieldDescriptor) -> FieldType {
-    match field.kind() {
-        _ if field.is_list() || field.is_map() => FieldType::Other,
-        Kind::Bool => FieldType::Boolean,
-        Kind::Float | Kind::Double => FieldType::Float,
-        Kind::Uint64 | Kind::Fixed64 => FieldType::Decimal { precision: 20, scale: 0 },
-        Kind::String | Kind::Bytes | Kind::Enum(_) => FieldType::Other,
-        Kind::Message(message) => match Form::of(&message) {
-            Form::Timestamp => FieldType::Timestamp,
-            Form::Wrapper(inner) => type_of(&inner),
-            _ => FieldType::Other,
-        },
-        _ => FieldType::Integer,
+impl Protobuf {
+    pub fn compile(schema: &Schema, import: impl Fn(&str) -> Option<String>) -> Result<Protobuf> {
+        let linked = files::parse(schema, import).and_then(|files| link::link(&files));
+        linked.map_err(|error| Error::new(format!("the schema is invalid: {:.500}", error.to_string())))
+    }
+
+    /// The message of this full name in the file itself, or else its first.
+    pub fn message(&self, name: Option<&str>) -> Result<Id> {
+        let Some(name) = name else {
+            return self.roots.first().copied().ok_or_else(|| Error::new("the schema has no message"));
+        };
+        self.named.get(name.trim_start_matches('.')).copied().filter(|id| self.is_own(*id)).ok_or_else(|| {
+            let own = self.named.iter().filter(|(_, id)| self.is_own(**id)).take(100);
+            let names = Vec::from_iter(own.map(|(name, _)| &**name)).join(", ");
+            Error::new(format!("the schema has no message {name}, only {names:.500}"))
+        })
+    }
+
+    fn is_own(&self, id: Id) -> bool {
+        let message = &self.messages[id];
+        !message.is_entry && message.parent.map_or(self.roots.binary_search(&id).is_ok(), |parent| self.is_own(parent))
+    }
+
+    /// The entry, if the field is a map.
+    fn entry_of(&self, field: &Field) -> Option<&Message> {
+        match field.kind {
+            Kind::Message(id) if field.is_repeated && self.messages[id].is_entry => Some(&self.messages[id]),
+            _ => None,
+        }
+    }
+
+    /// The message that the URL in an `Any` names, if the schema has it.
+    fn packed(&self, url: &str) -> Option<Id> {
+        self.named.get(url.rsplit('/').next()?).copied()
+    }
+
+    pub fn fields(&self, id: Id) -> Option<Vec<(String, FieldType)>> {
+        let message = &self.messages[id];
+        let fields = message.fields.iter().map(|field| (field.name.clone(), self.type_of(field)));
+        (message.form == Form::Plain).then(|| fields.collect())
+    }
+
+    fn type_of(&self, field: &Field) -> FieldType {
+        match field.kind {
+            _ if field.is_repeated => FieldType::Other,
+            Kind::Scalar(Type::Bool) => FieldType::Boolean,
+            Kind::Scalar(Type::Float | Type::Double) => FieldType::Float,
+            Kind::Scalar(Type::Uint64 | Type::Fixed64) => FieldType::Decimal { precision: 20, scale: 0 },
+            Kind::Scalar(Type::String | Type::Bytes) | Kind::Enum(_) => FieldType::Other,
+            Kind::Scalar(_) => FieldType::Integer,
+            Kind::Message(id) => match self.messages[id].form {
+                Form::Timestamp => FieldType::Timestamp,
+                Form::Wrapper => self.type_of(&self.messages[id].fields[0]),
+                _ => FieldType::Other,
+            },
+        }
     }
 }

@@ -2,20 +2,21 @@
 //! [`Registry`] is shared by a process. Each command, statement or request looks at it through its
 //! own [`Schemas`], and so with its caller's permissions.
 
+mod registered;
 pub mod settings;
 mod topic;
 pub mod undecodable;
 mod url;
 
-use crate::format::records::framing::SchemaJson;
+pub use registered::{Name, Reference, Registered};
+
+use crate::format::records::framing::{Part, SchemaJson};
 use dlog_client::Client;
-use dlog_schema::{Codec, Decoded, Frame, Kind, Schema, SchemaId, limits};
-use serde::Deserialize;
+use dlog_core::text::escape;
+use dlog_schema::{Codec, Decoded, Frame, Schema, SchemaId, limits};
 use settings::{Place, RegistryConfig};
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
+use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
-use std::str::FromStr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
@@ -57,84 +58,6 @@ impl Cause {
 
 /// The registry's answer, or why there is none. An answer may be that a schema can't be had.
 pub type Answer<T> = Result<Result<T, String>, RegistryError>;
-
-/// How a schema is asked for.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Name {
-    Id(SchemaId),
-    /// A subject's version, or else its newest. A deleted one doesn't count.
-    Subject(String, Option<u32>),
-}
-
-impl FromStr for Name {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Name, String> {
-        let is_number = |text: &str| text.bytes().all(|digit| digit.is_ascii_digit());
-        let wrong = |_| "write an id, SUBJECT or SUBJECT@VERSION".to_owned();
-        match text.rsplit_once('@') {
-            Some((subject, "latest")) => Ok(Name::Subject(subject.to_owned(), None)),
-            Some((subject, version)) if is_number(version) => {
-                Ok(Name::Subject(subject.to_owned(), Some(version.parse().map_err(wrong)?)))
-            }
-            None if is_number(text) => Ok(Name::Id(SchemaId::Number(text.parse().map_err(wrong)?))),
-            _ => Ok(Name::Subject(text.to_owned(), None)),
-        }
-    }
-}
-
-impl fmt::Display for Name {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Name::Id(id) => write!(f, "schema with the id {id}"),
-            Name::Subject(subject, None) => write!(f, "subject {subject}"),
-            Name::Subject(subject, Some(version)) => write!(f, "version {version} of subject {subject}"),
-        }
-    }
-}
-
-/// A schema as registries write it, in their topic and in their answers.
-#[derive(Clone, Debug, Deserialize)]
-pub struct Registered {
-    pub id: Option<u32>,
-    pub subject: Option<String>,
-    pub version: Option<u32>,
-    pub schema: String,
-    #[serde(rename = "schemaType")]
-    schema_type: Option<String>,
-    references: Option<Vec<Reference>>,
-    deleted: Option<bool>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, serde::Serialize)]
-pub struct Reference {
-    name: String,
-    subject: String,
-    /// -1 stands for the newest.
-    version: i64,
-}
-
-impl Registered {
-    pub fn kind(&self) -> Result<Kind, String> {
-        match self.schema_type.as_deref() {
-            None | Some("AVRO") => Ok(Kind::Avro),
-            Some("PROTOBUF") => Ok(Kind::Protobuf),
-            Some("JSON") => Ok(Kind::Json),
-            Some(other) => Err(format!("the schema has the unknown type {other:.40}")),
-        }
-    }
-
-    pub fn references(&self) -> &[Reference] {
-        self.references.as_deref().unwrap_or_default()
-    }
-
-    /// The name of one of its references. A subject without a context is in its own.
-    fn name_of(&self, Reference { subject, version, .. }: &Reference) -> Name {
-        let own = self.subject.as_deref().and_then(|own| own.strip_prefix(":.")?.split_once(':'));
-        let context = own.filter(|_| !subject.starts_with(":.")).map(|(context, _)| format!(":.{context}:"));
-        Name::Subject(context.unwrap_or_default() + subject, u32::try_from(*version).ok())
-    }
-}
 
 /// A compiled schema, and its id if the registry has told one.
 pub struct Compiled {
@@ -209,13 +132,16 @@ pub struct Schemas {
     cache: Mutex<Cache>,
 }
 
+type Codecs = BTreeMap<(Part, SchemaId), Result<Arc<Compiled>, String>>;
+
 #[derive(Default)]
 struct Cache {
-    codecs: BTreeMap<SchemaId, Result<Arc<Compiled>, String>>,
+    /// By topic, since an id may mean another schema in each.
+    codecs: BTreeMap<String, Codecs>,
     bytes: usize,
     /// The ids that the registry couldn't give, each with the reason and the time until which that
     /// holds.
-    unknown: BTreeMap<SchemaId, (String, Instant)>,
+    unknown: BTreeMap<Name, (String, Instant)>,
 }
 
 impl Schemas {
@@ -224,34 +150,37 @@ impl Schemas {
     }
 
     /// What [`Schemas::codec`] would answer without a request.
-    pub fn cached(&self, id: SchemaId) -> Option<Result<Arc<Compiled>, String>> {
+    pub fn cached(&self, topic: &str, part: Part, id: SchemaId) -> Option<Result<Arc<Compiled>, String>> {
         let cache = self.cache();
-        let unknown = || cache.unknown.get(&id).filter(|(_, until)| Instant::now() < *until);
-        cache.codecs.get(&id).cloned().or_else(|| unknown().map(|(why, _)| Err(why.clone())))
+        let unknown =
+            || cache.unknown.get(&Name::in_topic(topic, part, id)).filter(|(_, until)| Instant::now() < *until);
+        let known = cache.codecs.get(topic).and_then(|codecs| codecs.get(&(part, id)));
+        known.cloned().or_else(|| unknown().map(|(why, _)| Err(why.clone())))
     }
 
-    pub async fn codec(&self, id: SchemaId) -> Answer<Arc<Compiled>> {
-        if let Some(known) = self.cached(id) {
+    pub async fn codec(&self, topic: &str, part: Part, id: SchemaId) -> Answer<Arc<Compiled>> {
+        if let Some(known) = self.cached(topic, part, id) {
             return Ok(known);
         }
-        let (number, schema) = match self.schema(&Name::Id(id)).await? {
+        let name = Name::in_topic(topic, part, id);
+        let (number, schema) = match self.schema(&name).await? {
             Ok(found) => found,
-            Err(why) => return self.note_unknown(id, &why).map(|()| Err(why)),
+            Err(why) => return self.note_unknown(name, &why).map(|()| Err(why)),
         };
-        let compiled = Compiled::new(number, &schema, self.registry.proto_path.clone()).map(Arc::new);
+        let compiled = self.compiled(number, &schema).map(Arc::new);
         let mut cache = self.cache();
-        if cache.codecs.len() >= CODECS_MAX || cache.bytes > CODEC_BYTES_MAX {
+        if cache.codecs.values().map(Codecs::len).sum::<usize>() >= CODECS_MAX || cache.bytes > CODEC_BYTES_MAX {
             (cache.codecs, cache.bytes) = Default::default();
         }
         cache.bytes += schema.bytes();
-        cache.unknown.remove(&id);
-        cache.codecs.insert(id, compiled.clone());
+        cache.unknown.remove(&name);
+        cache.codecs.entry(topic.to_owned()).or_default().insert((part, id), compiled.clone());
         Ok(compiled)
     }
 
-    fn note_unknown(&self, id: SchemaId, why: &str) -> Result<(), RegistryError> {
+    fn note_unknown(&self, name: Name, why: &str) -> Result<(), RegistryError> {
         let mut cache = self.cache();
-        let is_full = cache.unknown.len() >= UNKNOWN_IDS_MAX && !cache.unknown.contains_key(&id);
+        let is_full = cache.unknown.len() >= UNKNOWN_IDS_MAX && !cache.unknown.contains_key(&name);
         let holds_for = match self.registry.source {
             Source::Topic(_) => topic::UNKNOWN_FOR,
             Source::Url(_) if !is_full => url::UNKNOWN_FOR,
@@ -263,14 +192,25 @@ impl Schemas {
         if is_full {
             cache.unknown.clear();
         }
-        cache.unknown.insert(id, (why.to_owned(), Instant::now() + holds_for));
+        cache.unknown.insert(name, (why.to_owned(), Instant::now() + holds_for));
         Ok(())
     }
 
     /// The compiled schema of any name.
     pub async fn compile(&self, name: &Name) -> Answer<Compiled> {
         let found = self.schema(name).await?;
-        Ok(found.and_then(|(id, schema)| Compiled::new(id, &schema, self.registry.proto_path.clone())))
+        Ok(found.and_then(|(id, schema)| self.compiled(id, &schema)))
+    }
+
+    fn compiled(&self, id: Option<u32>, schema: &Schema) -> Result<Compiled, String> {
+        let compiled = Compiled::new(id, schema, self.registry.proto_path.clone())?;
+        if let Some(name) = compiled.codec.conflict() {
+            (self.warn)(format!(
+                "a schema defines {} twice, so its readers may disagree; dlog takes the later one",
+                escape(name)
+            ));
+        }
+        Ok(compiled)
     }
 
     /// The id and the texts of a schema, which nothing has parsed yet.
@@ -281,15 +221,16 @@ impl Schemas {
         };
         let references = self.references(Arc::clone(&root)).await?;
         let schema = |references| Ok(Schema { kind: root.kind()?, text: root.schema.clone(), references });
-        let id = if let Name::Id(SchemaId::Number(id)) = name { Some(*id) } else { root.id };
+        let id = if let Name::Id(SchemaId::Number(id), _) = name { Some(*id) } else { root.id };
         Ok(references.and_then(schema).map(|schema| (id, schema)))
     }
 
-    /// All that `root` refers to, each behind its own references.
+    /// All that `root` refers to, each after its own references. As in Java, the first reference of
+    /// each name counts.
     async fn references(&self, root: Arc<Registered>) -> Answer<Vec<(String, String)>> {
         let mut bytes = root.schema.len();
         let mut done = Vec::new();
-        let mut seen = BTreeSet::new();
+        let mut seen = BTreeMap::new();
         // The schemas that lead to the next one, each with its two names and its next reference.
         let mut path = vec![(String::new(), None, root, 0)];
         while let Some((_, _, schema, next)) = path.last_mut() {
@@ -305,7 +246,16 @@ impl Schemas {
             if path.iter().any(|(_, open, ..)| open.as_ref() == Some(&name)) {
                 return Ok(Err(format!("the schema's references form a cycle at {name}")));
             }
-            if seen.insert((reference.name.clone(), name.to_string())) {
+            if let Some(first) = seen.get(&reference.name) {
+                if *first != name {
+                    let conflict = format!("a schema reaches {} both as {first} and as {name}", reference.name);
+                    (self.warn)(format!(
+                        "{}; dlog and Java take the first, but other clients may not",
+                        escape(&conflict)
+                    ));
+                }
+            } else {
+                seen.insert(reference.name.clone(), name.clone());
                 let found = match self.ask(&name, true).await? {
                     Ok(found) => found,
                     Err(why) => return Ok(Err(format!("a reference of the schema is missing: {why}"))),
@@ -349,7 +299,7 @@ impl Schemas {
     async fn read(&self, topic: &topic::SchemaTopic) -> Result<(), RegistryError> {
         self.retrying(|| topic.catch_up(&self.client)).await?;
         if !self.has_read.swap(true, Ordering::Relaxed) {
-            topic.doubt(&self.client).await.into_iter().for_each(&self.warn);
+            topic.doubt(&self.client).await.into_iter().chain(topic.unreadable().await).for_each(&self.warn);
         }
         Ok(())
     }

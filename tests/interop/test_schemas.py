@@ -206,6 +206,42 @@ class Registries(unittest.TestCase):
         self.assertIn("without _schemas", run("cluster backup saved --topic _other")[1])
 
 
+class Doubts(unittest.TestCase):
+    def test_the_url_is_told_the_subject_and_a_wrong_path_is_named(self):
+        number = REGISTRY.register("asked-value", '"int"')["id"]
+        write_framed("asked", (number, b"\x02"))
+        run("consume asked --decode --schema-registry", REGISTRY.url)
+        self.assertIn(f"/schemas/ids/{number}?subject=asked-value", REGISTRY.asked)
+        self.assertIn("the path", run("consume asked --decode --schema-registry", f"{REGISTRY.url}/api", code=1)[1])
+
+    def test_each_topic_finds_the_id_of_its_own_context(self):
+        lines = registration("here-value", 1, '"int"') + registration(":.eu:there-value", 1, '"boolean"')
+        run("produce contexts --format json", stdin=lines + registration("by-hand", 2, {"type": "int"}))
+        for topic in "here", "there":
+            write_framed(topic, (1, b"\x01"))
+        printed, said = run("consume here there --decode --schema-registry topic:contexts -f", "%t=%v\\n")
+        self.assertEqual(sorted(printed.split()), ["here=-1", "there=true"])
+        self.assertIn("subject by-hand in topic contexts is ignored", said)
+
+    def test_of_two_versions_of_a_reference_the_first_counts(self):
+        for symbols in ["NEW", "PAID"], ["NEW", "CANCELLED", "PAID"]:
+            REGISTRY.register("Status", json.dumps({"type": "enum", "name": "Status", "symbols": symbols}))
+        status, item = ({"name": name, "subject": name, "version": 1} for name in ("Status", "Item"))
+        REGISTRY.register("Item", avro("Item", s="Status"), references=[status])
+        order = REGISTRY.register("Order", avro("Order", s="Status"), references=[status | {"version": 2}, item])
+        write_framed("diamond", (order["id"], b"\x02"))
+        printed, said = run("consume diamond --decode")
+        self.assertEqual(printed, '{"s":"CANCELLED"}\n')
+        self.assertIn("reaches Status both as version 2", said)
+
+    def test_other_framings_are_named_and_counted(self):
+        run("produce foreign -H apicurio.value.globalId=7", stdin="b")
+        run("produce foreign", stdin=b"\x03\0" + b"a" * 17 + b"\n\x02\x04\nplain text\n")
+        said = run("consume foreign --decode --where /n=1")[1]
+        for part in "Apicurio", "Glue", "binary data", "3 keys or values":
+            self.assertIn(part, said)
+
+
 class Limits(unittest.TestCase):
     def test_what_is_beyond_them_is_refused_quickly_and_with_little_memory(self):
         def reference(subject):
@@ -239,3 +275,21 @@ class Limits(unittest.TestCase):
         for offset, reason in enumerate(cases):
             line = f"consume hostile --decode --from {offset} --schema-registry topic:hostile_schemas"
             self.assertIn(reason, run(line, code=1, preexec_fn=limit)[1])
+
+    def test_what_is_within_them_is_read_with_512_mib(self):
+        wide = "".join(f"message M{n} {{ int32 a = 1; string b = 2; M0 c = 3; }}" for n in range(49_990))
+        cases = [
+            (wide, b"\x08\x01", 15),
+            ("message M { repeated E e = 1; } message E {}", b"\x0a\0" * 5_000_000, 15_000_008),
+        ]
+        run("topic create large large_schemas --partitions 1 --config max.batch.bytes=16MiB")
+
+        def limit():
+            resource.setrlimit(resource.RLIMIT_DATA, (512 << 20,) * 2)
+
+        for number, (text, data, length) in enumerate(cases, 1):
+            line = registration(f"s{number}", number, f'syntax = "proto3"; {text}', "PROTOBUF")
+            run("produce large_schemas --format json --timeout 60s", stdin=line)
+            write_framed("large", (number, b"\0" + data))
+            line = "consume large --decode --from -1 --schema-registry topic:large_schemas --timeout 60s"
+            self.assertEqual(len(run(line, preexec_fn=limit)[0]), length)

@@ -150,7 +150,8 @@ impl Encoder<'_> {
         let Some(default) = &field.default else {
             return self.value(field.kind, &Value::Null, place).map_err(|_| Error::new("the field is missing"));
         };
-        let written = self.value(field.kind, default, Place { in_default: true, ..place });
+        let default = serde_json::from_str(default).map_err(|error| Error::new(error.to_string()));
+        let written = default.and_then(|it| self.value(field.kind, &it, Place { in_default: true, ..place }));
         written.map_err(|_| Error::new("the field is missing, and the schema's default for it can't be used"))
     }
 

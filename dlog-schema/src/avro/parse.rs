@@ -4,7 +4,7 @@
 use super::{Avro, Field, Id, Type, Width};
 use crate::error::{Error, Result};
 use crate::times::{DAY, Temporal};
-use crate::{Schema, limits};
+use crate::{Schema, limits, nesting};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,17 +24,18 @@ struct Parser {
     types: Vec<(String, Type)>,
     /// By full name.
     named: BTreeMap<String, Id>,
+    conflict: Option<String>,
 }
 
 impl Avro {
     pub fn parse(schema: &Schema) -> Result<Avro> {
         let types = Vec::from_iter(PRIMITIVES.map(|(name, kind)| (name.to_owned(), kind)));
-        let mut parser = Parser { types, named: BTreeMap::new() };
+        let mut parser = Parser { types, named: BTreeMap::new(), conflict: None };
         let mut root = 0;
         for text in schema.references.iter().map(|(_, text)| text).chain([&schema.text]) {
-            root = parser.parse(&serde_json::from_str(text).map_err(invalid)?, "")?;
+            root = parser.parse(&nesting::parse_schema(text).map_err(invalid)?, "")?;
         }
-        Ok(Avro { types: parser.types, root })
+        Ok(Avro { types: parser.types, root, conflict: parser.conflict })
     }
 }
 
@@ -105,7 +106,7 @@ impl Parser {
         limits::check_name(name.len())?;
         // A record's fields may refer to it.
         let id = self.add(&name, Type::Record(Vec::new()));
-        self.named.insert(name.clone(), id);
+        let earlier = self.named.insert(name.clone(), id);
         self.types[id].1 = match json["type"].as_str() {
             Some("enum") => {
                 let symbols = list(json, "symbols")?.iter().map(|symbol| symbol.as_str().map(str::to_owned));
@@ -118,7 +119,19 @@ impl Parser {
             }
             _ => Type::Record(self.fields(json, name.rsplit_once('.').map_or("", |(namespace, _)| namespace))?),
         };
+        if earlier.is_some_and(|earlier| self.outline(earlier) != self.outline(id)) {
+            self.conflict = Some(name);
+        }
         Ok(id)
+    }
+
+    /// The symbols of an enum, or the names of a record's fields and of their types.
+    fn outline(&self, id: Id) -> Vec<&str> {
+        match &self.types[id].1 {
+            Type::Enum(symbols) => symbols.iter().map(String::as_str).collect(),
+            Type::Record(fields) => fields.iter().flat_map(|it| [it.name.as_str(), &self.types[it.kind].0]).collect(),
+            _ => Vec::new(),
+        }
     }
 
     fn fields(&mut self, record: &Value, namespace: &str) -> Result<Vec<Field>> {
@@ -130,7 +143,7 @@ impl Parser {
                 return Err(invalid(format!("a record has the field {name} twice")));
             }
             let kind = self.parse(&field["type"], namespace)?;
-            fields.push(Field { name: name.to_owned(), kind, default: field.get("default").cloned() });
+            fields.push(Field { name: name.to_owned(), kind, default: field.get("default").map(Value::to_string) });
         }
         Ok(fields)
     }

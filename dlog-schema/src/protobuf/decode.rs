@@ -1,171 +1,216 @@
-//! Writes a Protobuf message as JSON.
+//! Writes a Protobuf message as JSON. Fields may come in any order and more than once, so it first
+//! notes where they are. No tree of values is built, since that takes a hundred times the data.
 
 use super::forms::{self, Form};
+use super::wire::{self, Item, Scalar};
+use super::{Field, Id, Kind, Message, Protobuf};
 use crate::Decoded;
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::output::Output;
 use crate::times::{SECOND, Temporal};
-use prost::bytes::Buf;
-use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MapKey, MessageDescriptor, ReflectMessage, Value};
+use std::collections::BTreeMap;
+use std::ops::Range;
 
 /// Ten thousand years.
 const DURATION_SECONDS_MAX: u64 = 315_576_000_000;
 
-pub fn decode(descriptor: MessageDescriptor, data: &[u8]) -> Result<Decoded> {
-    let mut out = Output::for_data(data);
-    let name = descriptor.full_name().to_owned();
-    message(&parse(descriptor, data)?, &mut out)?;
-    out.finish(Some(name))
+/// Some neighbours in [`Decoder::items`].
+type Items = Range<usize>;
+
+struct Decoder<'a> {
+    file: &'a Protobuf,
+    data: &'a [u8],
+    /// A stack with the items of each message that is being written.
+    items: Vec<Item>,
+    out: Output,
 }
 
-fn parse(descriptor: MessageDescriptor, data: impl Buf) -> Result<DynamicMessage> {
-    DynamicMessage::decode(descriptor, data).map_err(|error| {
-        Error::new(match error.to_string().trim_start_matches("failed to decode Protobuf message: ") {
-            "buffer underflow" => return Error::cut_short(),
-            "recursion limit reached" => format!("the data has more than {} levels", crate::limits::LEVELS_MAX),
-            other => format!("the data is no such message: {other}"),
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Key<'a> {
+    Bool(bool),
+    Signed(i64),
+    Unsigned(u64),
+    Text(&'a str),
+}
+
+pub fn decode(file: &Protobuf, id: Id, data: &[u8]) -> Result<Decoded> {
+    let mut decoder = Decoder { file, data, items: Vec::with_capacity(32), out: Output::for_data(data) };
+    decoder.items.push(Item::whole(data)?);
+    decoder.message(&file.messages[id], 0..1)?;
+    decoder.out.finish(Some(file.messages[id].name.to_string()))
+}
+
+impl<'a> Decoder<'a> {
+    /// Gives `work` the items of a message. If it has several parts, they are merged.
+    fn within<T>(
+        &mut self,
+        message: &Message,
+        parts: Items,
+        work: impl FnOnce(&mut Self, Items) -> Result<T>,
+    ) -> Result<T> {
+        let first = self.items.len();
+        for part in parts {
+            self.out.is_complete &= wire::scan(message, self.data, self.items[part], &mut self.items)?;
+        }
+        let count = wire::arrange(message, &mut self.items[first..]);
+        let result = work(self, first..first + count);
+        self.items.truncate(first);
+        result
+    }
+
+    /// The items of one field among `all` of its message.
+    fn of_field(&self, all: &Items, index: usize) -> Items {
+        let first_of = |index| all.start + self.items[all.clone()].partition_point(|it| (it.field as usize) < index);
+        first_of(index)..first_of(index + 1)
+    }
+
+    /// The value of a single field is its last.
+    fn last(&self, kind: Kind, own: Items) -> Result<Scalar<'a>> {
+        kind.read(&mut self.items[own].last().map_or(kind.zero(), |item| item.of(self.data)))
+    }
+
+    fn get(&self, message: &Message, all: &Items, index: usize) -> Result<Scalar<'a>> {
+        self.last(message.fields[index].kind, self.of_field(all, index))
+    }
+
+    fn message(&mut self, message: &Message, parts: Items) -> Result<()> {
+        self.within(message, parts, |this, all| {
+            if let Some(text) = this.as_string(message, &all) {
+                this.out.scalar(text);
+                return Ok(());
+            }
+            match message.form {
+                Form::Wrapper => this.field(&message.fields[0], all)?,
+                Form::Value if all.is_empty() => this.out.raw("null"),
+                Form::Value => this.field(&message.fields[this.items[all.start].field as usize], all)?,
+                _ => {
+                    this.out.open(b'{')?;
+                    if message.form == Form::Any { this.any(message, all) } else { this.members(message, all) }?;
+                    this.out.close(b'}');
+                }
+            }
+            Ok(())
         })
-    })
-}
-
-fn message(message: &DynamicMessage, out: &mut Output) -> Result<()> {
-    out.is_complete &= message.unknown_fields().next().is_none();
-    let form = Form::of(&message.descriptor());
-    if let Some(text) = as_string(&form, message) {
-        out.scalar(text);
-        return Ok(());
     }
-    match form {
-        Form::Wrapper(inner) => field(&inner, &message.get_field(&inner), out)?,
-        Form::Value => match message.fields().next() {
-            Some((set, content)) => field(&set, content, out)?,
-            None => out.raw("null"),
-        },
-        _ => {
-            out.open(b'{')?;
-            match matches!(form, Form::Any).then(|| unpack(message)).flatten() {
-                Some((url, packed)) => any(&url, &packed?, out)?,
-                None => members(message, out)?,
+
+    /// The string that stands for a message of its form, if one can.
+    fn as_string(&self, message: &Message, all: &Items) -> Option<String> {
+        let number = |index| if let Ok(Scalar::Signed(it)) = self.get(message, all, index) { Some(it) } else { None };
+        let nanos = |index| number(index).map(i128::from).filter(|nanos| (0..SECOND).contains(nanos));
+        match message.form {
+            Form::Timestamp => Temporal::Utc.show(i128::from(number(0)?) * SECOND + nanos(1)?),
+            Form::Duration => {
+                let seconds = number(0).filter(|seconds| seconds.unsigned_abs() <= DURATION_SECONDS_MAX)?;
+                let duration = prost_types::Duration { seconds, nanos: number(1)? as i32 };
+                (duration.normalized() == duration).then(|| duration.to_string())
             }
-            out.close(b'}');
+            Form::FieldMask => self.items[all.clone()].iter().try_fold(String::new(), |text, item| {
+                let path = str::from_utf8(item.of(self.data)).ok().filter(|it| !it.is_empty() && !it.contains(','))?;
+                let spelt = Some(forms::to_camel_case(path)).filter(|spelt| forms::to_snake_case(spelt) == path)?;
+                Some(if text.is_empty() { spelt } else { text + "," + &spelt })
+            }),
+            _ => None,
         }
     }
-    Ok(())
-}
 
-/// The string that stands for a message of this form, if one can.
-fn as_string(form: &Form, message: &DynamicMessage) -> Option<String> {
-    let time = || Some((message.get_field_by_number(1)?.as_i64()?, message.get_field_by_number(2)?.as_i32()?));
-    match form {
-        Form::Timestamp => {
-            let (seconds, nanos) = time().filter(|(_, nanos)| (0..SECOND).contains(&i128::from(*nanos)))?;
-            Temporal::Utc.show(i128::from(seconds) * SECOND + i128::from(nanos))
+    fn any(&mut self, any: &Message, all: Items) -> Result<()> {
+        let url = if let Scalar::Text(url) = self.get(any, &all, 0)? { url } else { "" };
+        let Some(packed) = self.file.packed(url).map(|id| &self.file.messages[id]) else {
+            return self.members(any, all);
+        };
+        let content = self.of_field(&all, 1).next_back().map_or(0..0, |last| last..last + 1);
+        self.out.member("@type")?;
+        self.out.scalar(url);
+        if packed.form == Form::Plain {
+            return self.within(packed, content, |this, all| this.members(packed, all));
         }
-        Form::Duration => {
-            let (seconds, nanos) = time().filter(|(seconds, _)| seconds.unsigned_abs() <= DURATION_SECONDS_MAX)?;
-            let duration = prost_types::Duration { seconds, nanos };
-            (duration.normalized() == duration).then(|| duration.to_string())
-        }
-        Form::FieldMask => {
-            let paths = message.get_field_by_number(1)?;
-            let spelt = paths.as_list()?.iter().map(|path| {
-                let path = path.as_str().filter(|path| !path.is_empty() && !path.contains(','))?;
-                Some(forms::to_camel_case(path)).filter(|spelt| forms::to_snake_case(spelt) == path)
-            });
-            Some(spelt.collect::<Option<Vec<_>>>()?.join(","))
-        }
-        _ => None,
+        self.out.member("value")?;
+        self.message(packed, content)
     }
-}
 
-/// The URL and the content of an `Any`, if the schema has its message.
-fn unpack(any: &DynamicMessage) -> Option<(String, Result<DynamicMessage>)> {
-    let url = any.get_field_by_number(1)?.as_str()?.to_owned();
-    let packed = forms::packed_in(&any.descriptor(), &url)?;
-    // The inner message shares these bytes, so a nest of them takes no copy for each level.
-    let data = any.get_field_by_number(2)?.as_bytes()?.clone();
-    Some((url, parse(packed, data)))
-}
-
-fn any(url: &str, packed: &DynamicMessage, out: &mut Output) -> Result<()> {
-    out.member("@type")?;
-    out.scalar(url);
-    if let Form::Plain = Form::of(&packed.descriptor()) {
-        out.is_complete &= packed.unknown_fields().next().is_none();
-        return members(packed, out);
-    }
-    out.member("value")?;
-    message(packed, out)
-}
-
-fn members(message: &DynamicMessage, out: &mut Output) -> Result<()> {
-    for member in message.descriptor().fields() {
-        if !member.supports_presence() || message.has_field(&member) {
-            out.member(member.name())?;
-            field(&member, &message.get_field(&member), out)?;
-        }
-    }
-    for (extension, content) in message.extensions() {
-        out.member(extension.json_name())?;
-        value(&extension.kind(), content, out)?;
-    }
-    Ok(())
-}
-
-fn field(field: &FieldDescriptor, content: &Value, out: &mut Output) -> Result<()> {
-    match field.kind() {
-        Kind::Message(entry) if field.is_map() => value(&entry.map_entry_value_field().kind(), content, out),
-        kind => value(&kind, content, out),
-    }
-}
-
-/// `kind` is that of the items, if `content` is a list or a map.
-fn value(kind: &Kind, content: &Value, out: &mut Output) -> Result<()> {
-    match content {
-        Value::Bool(truth) => out.scalar(truth),
-        Value::I32(number) => out.scalar(number),
-        Value::I64(number) => out.scalar(number),
-        Value::U32(number) => out.scalar(number),
-        Value::U64(number) => out.scalar(number),
-        Value::F32(number) => out.float(*number),
-        Value::F64(number) => out.float(*number),
-        Value::String(text) => out.scalar(text),
-        Value::Bytes(bytes) => out.base64(bytes),
-        Value::EnumNumber(0) if forms::holds_null(kind) => out.raw("null"),
-        Value::EnumNumber(number) => match kind.as_enum().and_then(|symbols| symbols.get_value(*number)) {
-            Some(symbol) => out.scalar(symbol.name()),
-            None => out.scalar(number),
-        },
-        Value::Message(inner) => message(inner, out)?,
-        Value::List(items) => {
-            out.open(b'[')?;
-            for item in items {
-                out.item()?;
-                value(kind, item, out)?;
+    fn members(&mut self, message: &Message, mut rest: Items) -> Result<()> {
+        for (index, field) in (0..).zip(&message.fields) {
+            let count = self.items[rest.clone()].iter().take_while(|item| item.field == index).count();
+            if count > 0 || !field.has_presence {
+                self.out.member(&field.name)?;
+                self.field(field, rest.start..rest.start + count)?;
             }
-            out.close(b']');
+            rest.start += count;
         }
-        Value::Map(entries) => {
-            let mut entries = Vec::from_iter(entries);
-            entries.sort_unstable_by_key(|(key, _)| *key);
-            out.open(b'{')?;
-            for (key, item) in entries {
-                out.member(&key_text(key))?;
-                value(kind, item, out)?;
+        Ok(())
+    }
+
+    fn field(&mut self, field: &Field, own: Items) -> Result<()> {
+        if let Some(entry) = self.file.entry_of(field) {
+            return self.map(entry, own);
+        }
+        if !field.is_repeated {
+            return self.value(field.kind, own);
+        }
+        self.out.open(b'[')?;
+        for at in own {
+            if field.kind.is_packable() {
+                let mut numbers = self.items[at].of(self.data);
+                while !numbers.is_empty() {
+                    self.out.item()?;
+                    self.scalar(field.kind, field.kind.read(&mut numbers)?);
+                }
+            } else {
+                self.out.item()?;
+                self.value(field.kind, at..at + 1)?;
             }
-            out.close(b'}');
+        }
+        self.out.close(b']');
+        Ok(())
+    }
+
+    fn map(&mut self, entry: &Message, own: Items) -> Result<()> {
+        // Of equal keys the last counts.
+        let mut entries = BTreeMap::new();
+        for at in own {
+            let key = match self.within(entry, at..at + 1, |this, all| this.get(entry, &all, 0))? {
+                Scalar::Bool(truth) => Key::Bool(truth),
+                Scalar::Signed(number) => Key::Signed(number),
+                Scalar::Unsigned(number) => Key::Unsigned(number),
+                Scalar::Text(text) => Key::Text(text),
+                _ => unreachable!("a message with another key is no entry"),
+            };
+            entries.insert(key, at);
+        }
+        self.out.open(b'{')?;
+        for (key, at) in entries {
+            match key {
+                Key::Bool(truth) => self.out.member(&truth.to_string())?,
+                Key::Signed(number) => self.out.member(&number.to_string())?,
+                Key::Unsigned(number) => self.out.member(&number.to_string())?,
+                Key::Text(text) => self.out.member(text)?,
+            }
+            self.within(entry, at..at + 1, |this, all| this.value(entry.fields[1].kind, this.of_field(&all, 1)))?;
+        }
+        self.out.close(b'}');
+        Ok(())
+    }
+
+    fn value(&mut self, kind: Kind, own: Items) -> Result<()> {
+        match kind {
+            Kind::Message(id) => self.message(&self.file.messages[id], own),
+            _ => self.last(kind, own).map(|value| self.scalar(kind, value)),
         }
     }
-    Ok(())
-}
 
-fn key_text(key: &MapKey) -> String {
-    match key {
-        MapKey::Bool(truth) => truth.to_string(),
-        MapKey::I32(number) => number.to_string(),
-        MapKey::I64(number) => number.to_string(),
-        MapKey::U32(number) => number.to_string(),
-        MapKey::U64(number) => number.to_string(),
-        MapKey::String(text) => text.clone(),
+    fn scalar(&mut self, kind: Kind, value: Scalar<'_>) {
+        match (kind, value) {
+            (Kind::Enum(id), Scalar::Signed(0)) if self.file.enums[id].is_null => self.out.raw("null"),
+            (Kind::Enum(id), Scalar::Signed(number)) if let Some(name) = self.file.enums[id].name_of(number as i32) => {
+                self.out.scalar(name);
+            }
+            (_, Scalar::Bool(truth)) => self.out.scalar(truth),
+            (_, Scalar::Signed(number)) => self.out.scalar(number),
+            (_, Scalar::Unsigned(number)) => self.out.scalar(number),
+            (_, Scalar::Float(number)) => self.out.float(number),
+            (_, Scalar::Double(number)) => self.out.float(number),
+            (_, Scalar::Text(text)) => self.out.scalar(text),
+            (_, Scalar::Bytes(bytes)) => self.out.base64(bytes),
+        }
     }
 }

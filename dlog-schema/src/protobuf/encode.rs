@@ -1,162 +1,186 @@
-//! Writes JSON as a Protobuf message. The library would write a map in a random order, and then
-//! equal keys of records would go to different partitions.
+//! Writes JSON as a Protobuf message. Maps are sorted, so that equal keys of records go to the same
+//! partition.
 
 use super::forms::{self, Form};
+use super::{Enum, Field, Id, Kind, Message, Protobuf};
 use crate::error::{Error, Result};
 use crate::input::{self, mismatch};
 use crate::times::{SECOND, Temporal};
 use crate::{limits, numbers, varint};
-use prost::Message;
+use prost::Message as _;
 use prost::encoding::WireType;
-use prost_reflect::{EnumDescriptor, ExtensionDescriptor, FieldDescriptor, Kind, MessageDescriptor, Syntax};
+use prost_types::field_descriptor_proto::Type;
 use serde_json::{Map, Value};
 
-/// How a field or an extension is written.
-struct Slot {
-    number: u32,
-    kind: Kind,
-    is_group: bool,
-    is_list: bool,
-    is_packed: bool,
-    /// Without presence, a zero is left out.
-    has_presence: bool,
+impl Message {
+    /// A field's own name goes before the JSON name of another.
+    fn field_named(&self, name: &str) -> Option<&Field> {
+        let by_name = self.by_name.get_or_init(|| {
+            let in_json =
+                self.fields.iter().map(|it| it.json_name.clone().unwrap_or_else(|| forms::to_camel_case(&it.name)));
+            in_json.zip(0..).chain(self.fields.iter().map(|field| field.name.clone()).zip(0..)).collect()
+        });
+        by_name.get(name).map(|index| &self.fields[*index])
+    }
 }
 
-macro_rules! slot_from {
-    ($($descriptor:ty),+) => {$(
-        impl From<&$descriptor> for Slot {
-            fn from(field: &$descriptor) -> Slot {
-                Slot {
-                    number: field.number(),
-                    kind: field.kind(),
-                    is_group: field.is_group(),
-                    is_list: field.is_list(),
-                    is_packed: field.is_packed(),
-                    has_presence: field.supports_presence(),
+impl Protobuf {
+    /// Writes the content of a message, without a tag and a length.
+    pub fn encode(&self, id: Id, value: &Value, level: usize, out: &mut Vec<u8>) -> Result<()> {
+        let (message, level) = (&self.messages[id], limits::deeper(level)?);
+        match (message.form, value) {
+            (Form::Wrapper, _) => self.field(&message.fields[0], value, level, out)?,
+            (Form::Value, _) => {
+                let name = match value {
+                    Value::Null => "null_value",
+                    Value::Bool(_) => "bool_value",
+                    Value::Number(_) => "number_value",
+                    Value::String(_) => "string_value",
+                    Value::Array(_) => "list_value",
+                    Value::Object(_) => "struct_value",
+                };
+                self.field(message.field_named(name).expect("it is built in"), value, level, out)?;
+            }
+            (Form::Any, Value::Object(object)) if object.contains_key("@type") => self.any(object, level, out)?,
+            (Form::Plain | Form::Any, _) | (_, Value::Object(_)) => {
+                self.members(message, input::object(value)?, level, out)?
+            }
+            (Form::Timestamp, _) => {
+                let nanos = Temporal::Utc.read(value)?;
+                let (seconds, nanos) = (nanos.div_euclid(SECOND) as i64, nanos.rem_euclid(SECOND) as i32);
+                out.extend(prost_types::Timestamp { seconds, nanos }.encode_to_vec());
+            }
+            (Form::Duration, _) => {
+                let duration = value.as_str().and_then(|text| text.parse::<prost_types::Duration>().ok());
+                out.extend(duration.ok_or_else(|| mismatch(value, "a duration like \"1.5s\""))?.encode_to_vec());
+            }
+            (Form::FieldMask, _) => {
+                let paths = input::string(value)?.split_terminator(',').map(forms::to_snake_case).collect();
+                out.extend(prost_types::FieldMask { paths }.encode_to_vec());
+            }
+        }
+        Ok(())
+    }
+
+    fn any(&self, object: &Map<String, Value>, level: usize, out: &mut Vec<u8>) -> Result<()> {
+        let mut rest = object.clone();
+        let url = rest.remove("@type").unwrap_or_default();
+        let named = url.as_str().and_then(|url| Some((url.to_owned(), self.packed(url)?)));
+        let (type_url, packed) = named.ok_or_else(|| mismatch(&url, "a message of the schema").within("@type"))?;
+        let mut value = Vec::new();
+        if self.messages[packed].form == Form::Plain {
+            self.members(&self.messages[packed], &rest, level, &mut value)?;
+        } else if let Some(unknown) = rest.keys().find(|name| *name != "value") {
+            return Err(Error::unknown_field(unknown));
+        } else {
+            let content = rest.get("value").unwrap_or(&Value::Null);
+            self.encode(packed, content, level, &mut value).map_err(|error| error.within("value"))?;
+        }
+        out.extend(prost_types::Any { type_url, value }.encode_to_vec());
+        Ok(())
+    }
+
+    /// Whether null is a value of this type, and not the lack of one.
+    fn holds_null(&self, kind: Kind) -> bool {
+        match kind {
+            Kind::Enum(id) => self.enums[id].is_null,
+            Kind::Message(id) => self.messages[id].form == Form::Value,
+            Kind::Scalar(_) => false,
+        }
+    }
+
+    fn members(&self, message: &Message, object: &Map<String, Value>, level: usize, out: &mut Vec<u8>) -> Result<()> {
+        let mut given = Vec::with_capacity(object.len());
+        let mut chosen = Vec::new();
+        for (name, value) in object {
+            let field = message.field_named(name).ok_or_else(|| Error::unknown_field(name))?;
+            if value.is_null() && (field.is_repeated || !self.holds_null(field.kind)) {
+                continue;
+            }
+            if let Some(oneof) = field.oneof {
+                if chosen.contains(&oneof) {
+                    let oneof = &message.oneofs[oneof];
+                    return Err(Error::new(format!("another field of the oneof {oneof} is set")).within(name));
                 }
+                chosen.push(oneof);
             }
+            given.push((field, name, value));
         }
-    )+};
-}
+        given.sort_by_key(|(field, ..)| field.number);
+        if let Some(twice) = given.windows(2).find(|pair| pair[0].0.number == pair[1].0.number) {
+            return Err(Error::new(format!("it is the same field as {}", twice[0].1)).within(twice[1].1));
+        }
+        let is_given = |number: u32| given.binary_search_by_key(&number, |(field, ..)| field.number).is_ok();
+        if let Some(missing) = message.fields.iter().find(|field| field.is_required && !is_given(field.number)) {
+            return Err(Error::new("the field is missing").within(&missing.name));
+        }
+        for (field, name, value) in given {
+            self.field(field, value, level, out).map_err(|error| error.within(name))?;
+        }
+        Ok(())
+    }
 
-slot_from!(FieldDescriptor, ExtensionDescriptor);
+    fn field(&self, field: &Field, value: &Value, level: usize, out: &mut Vec<u8>) -> Result<()> {
+        if let Some(entry) = self.entry_of(field) {
+            return self.map(field.number, entry, value, limits::deeper(level)?, out);
+        }
+        if !field.is_repeated {
+            let start = out.len();
+            let content = self.tagged(field, value, level, out)?;
+            if !field.has_presence && out[content..].iter().all(|byte| *byte == 0) {
+                out.truncate(start);
+            }
+            return Ok(());
+        }
+        let items = input::array(value)?;
+        let mut each = items.iter().enumerate();
+        if !field.is_packed || items.is_empty() {
+            return each
+                .try_for_each(|(at, item)| self.tagged(field, item, level, out).map(drop).map_err(|e| e.within(at)));
+        }
+        tag(field.number, WireType::LengthDelimited, out);
+        with_length(out, |out| {
+            each.try_for_each(|(at, item)| self.bare(field, item, level, out).map_err(|e| e.within(at)))
+        })
+    }
 
-/// Writes the content of a message, without a tag and a length.
-pub fn message(descriptor: &MessageDescriptor, value: &Value, level: usize, out: &mut Vec<u8>) -> Result<()> {
-    let level = limits::deeper(level)?;
-    match (Form::of(descriptor), value) {
-        (Form::Wrapper(inner), _) => field(&Slot::from(&inner), value, level, out)?,
-        (Form::Value, _) => {
-            let name = match value {
-                Value::Null => "null_value",
-                Value::Bool(_) => "bool_value",
-                Value::Number(_) => "number_value",
-                Value::String(_) => "string_value",
-                Value::Array(_) => "list_value",
-                Value::Object(_) => "struct_value",
+    fn map(&self, number: u32, entry: &Message, value: &Value, level: usize, out: &mut Vec<u8>) -> Result<()> {
+        let (keys, items) = (&entry.fields[0], &entry.fields[1]);
+        for (name, item) in input::sorted(value)? {
+            let key = match (keys.kind, name.parse()) {
+                (Kind::Scalar(Type::Bool), Ok(truth)) => Value::Bool(truth),
+                _ => Value::from(name.as_str()),
             };
-            field(&Slot::from(&descriptor.get_field_by_name(name).expect("it is built in")), value, level, out)?;
+            tag(number, WireType::LengthDelimited, out);
+            let pair = |out: &mut Vec<u8>| {
+                self.tagged(keys, &key, level, out)?;
+                self.tagged(items, item, level, out).map(drop)
+            };
+            with_length(out, pair).map_err(|error| error.within(name))?;
         }
-        (Form::Any, Value::Object(object)) if object.contains_key("@type") => any(descriptor, object, level, out)?,
-        (Form::Plain | Form::Any, _) | (_, Value::Object(_)) => members(descriptor, input::object(value)?, level, out)?,
-        (Form::Timestamp, _) => {
-            let nanos = Temporal::Utc.read(value)?;
-            let (seconds, nanos) = (nanos.div_euclid(SECOND) as i64, nanos.rem_euclid(SECOND) as i32);
-            out.extend(prost_types::Timestamp { seconds, nanos }.encode_to_vec());
-        }
-        (Form::Duration, _) => {
-            let duration = value.as_str().and_then(|text| text.parse::<prost_types::Duration>().ok());
-            out.extend(duration.ok_or_else(|| mismatch(value, "a duration like \"1.5s\""))?.encode_to_vec());
-        }
-        (Form::FieldMask, _) => {
-            let paths = input::string(value)?.split_terminator(',').map(forms::to_snake_case).collect();
-            out.extend(prost_types::FieldMask { paths }.encode_to_vec());
-        }
+        Ok(())
     }
-    Ok(())
-}
 
-fn any(descriptor: &MessageDescriptor, object: &Map<String, Value>, level: usize, out: &mut Vec<u8>) -> Result<()> {
-    let mut rest = object.clone();
-    let url = rest.remove("@type").unwrap_or_default();
-    let named = url.as_str().and_then(|url| Some((url.to_owned(), forms::packed_in(descriptor, url)?)));
-    let (type_url, packed) = named.ok_or_else(|| mismatch(&url, "a message of the schema").within("@type"))?;
-    let mut value = Vec::new();
-    if let Form::Plain = Form::of(&packed) {
-        members(&packed, &rest, level, &mut value)?;
-    } else if let Some(unknown) = rest.keys().find(|name| *name != "value") {
-        return Err(Error::unknown_field(unknown));
-    } else {
-        let content = rest.get("value").unwrap_or(&Value::Null);
-        message(&packed, content, level, &mut value).map_err(|error| error.within("value"))?;
+    /// Writes one value with its tag, and returns where the tag ends.
+    fn tagged(&self, field: &Field, value: &Value, level: usize, out: &mut Vec<u8>) -> Result<usize> {
+        tag(field.number, field.wire_type(), out);
+        let content = out.len();
+        self.bare(field, value, level, out)?;
+        Ok(content)
     }
-    out.extend(prost_types::Any { type_url, value }.encode_to_vec());
-    Ok(())
-}
 
-fn members(descriptor: &MessageDescriptor, object: &Map<String, Value>, level: usize, out: &mut Vec<u8>) -> Result<()> {
-    let mut given = Vec::with_capacity(object.len());
-    let mut chosen = Vec::new();
-    for (name, value) in object {
-        let own = descriptor.get_field_by_name(name).or_else(|| descriptor.get_field_by_json_name(name));
-        let extension = || descriptor.get_extension_by_json_name(name).as_ref().map(Slot::from);
-        let slot = own.as_ref().map(Slot::from).or_else(extension).ok_or_else(|| Error::unknown_field(name))?;
-        if value.is_null() && (slot.is_list || !forms::holds_null(&slot.kind)) {
-            continue;
-        }
-        if let Some(oneof) = own.and_then(|own| own.containing_oneof()).filter(|oneof| oneof.fields().len() > 1) {
-            if chosen.contains(&oneof) {
-                return Err(Error::new(format!("another field of the oneof {} is set", oneof.name())).within(name));
+    fn bare(&self, field: &Field, value: &Value, level: usize, out: &mut Vec<u8>) -> Result<()> {
+        match field.kind {
+            Kind::Scalar(kind) => scalar(kind, value, out)?,
+            Kind::Enum(id) => varint::write(out, symbol(&self.enums[id], value)? as u64),
+            Kind::Message(id) if field.is_group => {
+                self.encode(id, value, level, out)?;
+                tag(field.number, WireType::EndGroup, out);
             }
-            chosen.push(oneof);
+            Kind::Message(id) => with_length(out, |out| self.encode(id, value, level, out))?,
         }
-        given.push((slot, name, value));
+        Ok(())
     }
-    given.sort_by_key(|(slot, ..)| slot.number);
-    if let Some(twice) = given.windows(2).find(|pair| pair[0].0.number == pair[1].0.number) {
-        return Err(Error::new(format!("it is the same field as {}", twice[0].1)).within(twice[1].1));
-    }
-    let is_given = |number: u32| given.binary_search_by_key(&number, |(slot, ..)| slot.number).is_ok();
-    if let Some(missing) = descriptor.fields().find(|field| field.is_required() && !is_given(field.number())) {
-        return Err(Error::new("the field is missing").within(missing.name()));
-    }
-    given.iter().try_for_each(|(slot, name, value)| field(slot, value, level, out).map_err(|error| error.within(name)))
-}
-
-fn field(slot: &Slot, value: &Value, level: usize, out: &mut Vec<u8>) -> Result<()> {
-    if let Some(entry) = slot.kind.as_message().filter(|entry| entry.is_map_entry()) {
-        return map(slot.number, entry, value, limits::deeper(level)?, out);
-    }
-    if !slot.is_list {
-        let start = out.len();
-        let content = tagged(slot, value, level, out)?;
-        if !slot.has_presence && out[content..].iter().all(|byte| *byte == 0) {
-            out.truncate(start);
-        }
-        return Ok(());
-    }
-    let items = input::array(value)?;
-    let mut each = items.iter().enumerate();
-    if !slot.is_packed || items.is_empty() {
-        return each
-            .try_for_each(|(at, item)| tagged(slot, item, level, out).map(drop).map_err(|error| error.within(at)));
-    }
-    tag(slot.number, WireType::LengthDelimited, out);
-    with_length(out, |out| each.try_for_each(|(at, item)| bare(&slot.kind, item, level, out).map_err(|e| e.within(at))))
-}
-
-fn map(number: u32, entry: &MessageDescriptor, value: &Value, level: usize, out: &mut Vec<u8>) -> Result<()> {
-    let [keys, items] = [entry.map_entry_key_field(), entry.map_entry_value_field()].each_ref().map(Slot::from);
-    for (name, item) in input::sorted(value)? {
-        let key = match (&keys.kind, name.parse()) {
-            (Kind::Bool, Ok(truth)) => Value::Bool(truth),
-            _ => Value::from(name.as_str()),
-        };
-        tag(number, WireType::LengthDelimited, out);
-        let pair = |out: &mut Vec<u8>| tagged(&keys, &key, level, out).and(tagged(&items, item, level, out)).map(drop);
-        with_length(out, pair).map_err(|error| error.within(name))?;
-    }
-    Ok(())
 }
 
 fn tag(number: u32, wire_type: WireType, out: &mut Vec<u8>) {
@@ -172,56 +196,42 @@ fn with_length(out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>) -> Result<()>
     Ok(())
 }
 
-/// Writes one value with its tag, and returns where the tag ends.
-fn tagged(slot: &Slot, value: &Value, level: usize, out: &mut Vec<u8>) -> Result<usize> {
-    tag(slot.number, if slot.is_group { WireType::StartGroup } else { slot.kind.wire_type() }, out);
-    let content = out.len();
-    match slot.kind.as_message().filter(|_| slot.is_group) {
-        Some(group) => message(group, value, level, out).map(|()| tag(slot.number, WireType::EndGroup, out))?,
-        None => bare(&slot.kind, value, level, out)?,
-    }
-    Ok(content)
-}
-
-fn bare(kind: &Kind, value: &Value, level: usize, out: &mut Vec<u8>) -> Result<()> {
+fn scalar(kind: Type, value: &Value, out: &mut Vec<u8>) -> Result<()> {
     let text = || input::quoted_number(value);
     let mut delimited = |bytes: &[u8]| {
         varint::write(out, bytes.len() as u64);
         out.extend_from_slice(bytes);
     };
     match kind {
-        Kind::String => delimited(input::string(value)?.as_bytes()),
-        Kind::Bytes => delimited(&input::bytes(value)?),
-        Kind::Bool => out.push(input::boolean(value)?.into()),
-        Kind::Int32 => varint::write(out, numbers::integer::<i32>(text()?)? as u64),
-        Kind::Int64 => varint::write(out, numbers::integer::<i64>(text()?)? as u64),
-        Kind::Uint32 => varint::write(out, numbers::integer::<u32>(text()?)?.into()),
-        Kind::Uint64 => varint::write(out, numbers::integer(text()?)?),
-        Kind::Sint32 => varint::write_zigzag(out, numbers::integer::<i32>(text()?)?.into()),
-        Kind::Sint64 => varint::write_zigzag(out, numbers::integer(text()?)?),
-        Kind::Fixed32 => out.extend(numbers::integer::<u32>(text()?)?.to_le_bytes()),
-        Kind::Fixed64 => out.extend(numbers::integer::<u64>(text()?)?.to_le_bytes()),
-        Kind::Sfixed32 => out.extend(numbers::integer::<i32>(text()?)?.to_le_bytes()),
-        Kind::Sfixed64 => out.extend(numbers::integer::<i64>(text()?)?.to_le_bytes()),
-        Kind::Float => out.extend(numbers::float::<f32>(text()?)?.to_le_bytes()),
-        Kind::Double => out.extend(numbers::float::<f64>(text()?)?.to_le_bytes()),
-        Kind::Enum(_) if value.is_null() && forms::holds_null(kind) => out.push(0),
-        Kind::Enum(symbols) => varint::write(out, symbol(symbols, value)? as u64),
-        Kind::Message(inner) => with_length(out, |out| message(inner, value, level, out))?,
+        Type::String => delimited(input::string(value)?.as_bytes()),
+        Type::Bytes | Type::Message | Type::Group => delimited(&input::bytes(value)?),
+        Type::Bool => out.push(input::boolean(value)?.into()),
+        Type::Int32 | Type::Enum => varint::write(out, numbers::integer::<i32>(text()?)? as u64),
+        Type::Int64 => varint::write(out, numbers::integer::<i64>(text()?)? as u64),
+        Type::Uint32 => varint::write(out, numbers::integer::<u32>(text()?)?.into()),
+        Type::Uint64 => varint::write(out, numbers::integer(text()?)?),
+        Type::Sint32 => varint::write_zigzag(out, numbers::integer::<i32>(text()?)?.into()),
+        Type::Sint64 => varint::write_zigzag(out, numbers::integer(text()?)?),
+        Type::Fixed32 => out.extend(numbers::integer::<u32>(text()?)?.to_le_bytes()),
+        Type::Fixed64 => out.extend(numbers::integer::<u64>(text()?)?.to_le_bytes()),
+        Type::Sfixed32 => out.extend(numbers::integer::<i32>(text()?)?.to_le_bytes()),
+        Type::Sfixed64 => out.extend(numbers::integer::<i64>(text()?)?.to_le_bytes()),
+        Type::Float => out.extend(numbers::float::<f32>(text()?)?.to_le_bytes()),
+        Type::Double => out.extend(numbers::float::<f64>(text()?)?.to_le_bytes()),
     }
     Ok(())
 }
 
-fn symbol(symbols: &EnumDescriptor, value: &Value) -> Result<i32> {
-    // Only an enum of proto3 holds numbers that have no name.
-    let is_held =
-        |number: &i32| symbols.parent_file().syntax() == Syntax::Proto3 || symbols.get_value(*number).is_some();
+fn symbol(of: &Enum, value: &Value) -> Result<i32> {
     let number = match value {
-        Value::Number(number) => Some(numbers::integer(number.as_str())?).filter(is_held),
-        _ => value.as_str().and_then(|name| symbols.get_value_by_name(name)).map(|symbol| symbol.number()),
+        Value::Null if of.is_null => Some(0),
+        Value::Number(number) => {
+            Some(numbers::integer(number.as_str())?).filter(|it| of.is_open || of.name_of(*it).is_some())
+        }
+        _ => of.symbols.iter().find(|(_, name)| value == name).map(|(number, _)| *number),
     };
     number.ok_or_else(|| {
-        let names = Vec::from_iter(symbols.values().map(|symbol| symbol.name().to_owned())).join(", ");
+        let names = Vec::from_iter(of.symbols.iter().map(|(_, name)| name.as_str())).join(", ");
         mismatch(value, &format!("one of {names:.200}"))
     })
 }

@@ -127,6 +127,24 @@ fn few_bytes_cannot_stand_for_too_much() {
     let doubling = of_field(&(1..36).fold(r#"{"type":"record","name":"R0","fields":[]}"#.to_owned(), double));
     assert_refused(decode(&doubling, b""), "64 MiB");
     assert_refused(encode(&doubling, r#"{"f":{}}"#), "default");
-    assert_refused(compile(Kind::Avro, &"[".repeat(100_000), &[]), "recursion");
+    assert_refused(compile(Kind::Avro, &"[".repeat(100_000), &[]), "500 levels");
     assert_refused(compile(Kind::Avro, &" ".repeat(5 << 20), &[]), "4 MiB");
+}
+
+#[test]
+fn a_schema_may_be_as_deep_as_its_data() {
+    let wrap = |inner, level| {
+        format!(r#"{{"type":"record","name":"R{level}","fields":[{{"name":"n","type":["null",{inner}]}}]}}"#)
+    };
+    let codec = compile(Kind::Avro, &(0..100).fold(r#""int""#.to_owned(), wrap), &[]).expect("valid");
+    assert_eq!(encode(&codec, &decode(&codec, &[2; 101]).expect("at the limit")), Ok(vec![2; 101]));
+}
+
+#[test]
+fn a_type_with_two_definitions_is_named() {
+    let status = |symbols: &str| format!(r#"{{"type":"enum","name":"S","symbols":[{symbols}]}}"#);
+    for (second, conflict) in [(r#""A""#, None), (r#""B","A""#, Some("S"))] {
+        let codec = compile(Kind::Avro, r#""S""#, &[("a", &status(r#""A""#)), ("b", &status(second))]);
+        assert_eq!(codec.expect("valid").conflict(), conflict);
+    }
 }

@@ -1,7 +1,7 @@
 //! Protobuf.
 
 use super::{assert_refused, compile, decode, encode, round_trip};
-use dlog_schema::{Codec, Kind};
+use dlog_schema::{Codec, Frame, Kind};
 
 fn of_fields(fields: &str) -> Codec {
     let imports = ["any", "duration", "field_mask", "struct", "timestamp", "wrappers"];
@@ -75,7 +75,7 @@ fn a_nested_message_is_found_whether_its_writer_has_counted_map_entries_or_not()
     assert_eq!([nested(1, b"\x12\x01x"), nested(2, b"\x12\x01x")], [(); 2].map(|()| Ok(r#"{"b":"x"}"#.to_owned())));
     assert_refused(nested(3, b""), "no message at the path [0, 3]");
     let written = codec.encoder(7, Some("M.B")).expect("a message").encode(&serde_json::json!({}), b"");
-    assert_eq!(written.expect("it fits")[5..], [4, 0, 4]);
+    assert_eq!(written.expect("it fits")[5..], [4, 0, 2]);
 }
 
 #[test]
@@ -109,4 +109,43 @@ fn deep_schemas_and_data_are_refused() {
     let option = format!("{}{}", "{a".repeat(100_000), "}".repeat(100_000));
     assert_refused(compile(Kind::Protobuf, &format!("option (a) = {option};"), &[]), "40 levels");
     assert_refused(compile(Kind::Protobuf, &format!("package a{};", ".a".repeat(100_000)), &[]), "1024 bytes");
+}
+
+#[test]
+fn of_two_messages_that_fit_javas_is_read_and_the_other_is_named() {
+    let codec = of_fields("map<string, string> m = 1; message Paid { int64 p = 1; } message Refunded { int64 r = 1; }");
+    let decoded = codec.decode(&Frame::of(b"\0\0\0\0\x07\x04\0\x02\x08\x05", None).expect("framed")).expect("it fits");
+    assert_eq!((&decoded.json[..], decoded.also_fits.as_deref()), (&br#"{"r":5}"#[..], Some("M.Paid")));
+}
+
+#[test]
+fn only_a_file_whose_layout_is_in_doubt_is_refused() {
+    let file = |text: &str| compile(Kind::Protobuf, &format!("syntax = 'proto3'; {text}"), &[]);
+    for (text, line) in [
+        ("message M { int32 a = 1 [(confluent.field_meta) = { params: [{ key: 'k' }] }]; }", r#"{"a":1}"#),
+        ("import 'validate.proto'; option (x) = 1; message M { int32 a = 1 [(rules).gt = 0]; }", r#"{"a":1}"#),
+        ("message M { int32 id = 1; int32 _id = 2; int32 Id = 3; }", r#"{"id":1,"_id":2,"Id":3}"#),
+        ("enum A { NONE = 0; } enum B { NONE = 1; TWO = 1; } message M { B b = 1; reserved 1; }", r#"{"b":"NONE"}"#),
+        ("message M { A A = 1; message A {} } service S { rpc Get(Lost) returns (Lost); }", r#"{"A":{}}"#),
+        ("import 'google/type/month.proto'; message M { google.type.Month m = 1; }", r#"{"m":"MAY"}"#),
+    ] {
+        assert_eq!(round_trip(&file(text).expect(text), line).as_deref(), Ok(line));
+    }
+    assert_refused(file("message M { int32 a = 1; int32 b = 1; }"), "twice");
+    assert_refused(file("message M { A a = 1; } message A {} enum A { X = 0; }"), "defined twice");
+    assert_refused(file("import 'a.proto'; message M { A a = 1; }"), "no file a.proto");
+    assert_refused(file(&format!("enum E {{ {} }}", "A=0;".repeat(200_000))), "declarations");
+}
+
+#[test]
+fn fields_that_come_again_are_merged_or_replaced() {
+    let codec = of_fields("optional int32 n = 1; M m = 2; repeated int32 l = 3; oneof o { M a = 4; bool b = 5; }");
+    for (data, json) in [
+        (&b"\x18\x01\x08\x01\x1a\x02\x02\x03\x08\x02"[..], r#"{"n":2,"l":[1,2,3]}"#),
+        (b"\x12\x02\x08\x01\x12\x02\x18\x02", r#"{"m":{"n":1,"l":[2]},"l":[]}"#),
+        (b"\x22\x02\x08\x01\x28\x01\x22\x02\x18\x02", r#"{"l":[],"a":{"l":[2]}}"#),
+    ] {
+        assert_eq!(decode(&codec, &[b"\0", data].concat()).as_deref(), Ok(json));
+    }
+    assert_refused(decode(&codec, b"\0\x0a\0"), "n has another wire type");
 }

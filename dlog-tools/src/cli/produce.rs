@@ -253,7 +253,7 @@ impl ProduceArgs {
         registry: Option<&Arc<Registry>>,
     ) -> anyhow::Result<(Client, Target, Option<TransactionalProducer>, Option<Arc<Encoding>>)> {
         let (client, topic) = (self.client.connect().await?, self.topic.as_str().to_string());
-        let encoding = self.encode.open(registry, &client, &self.client).await?;
+        let encoding = self.encode.open(registry, (&client, &topic), &self.client).await?;
         let is_encoded = self.options().codec != Codec::None || encryption.is_some();
         let limit = Limit::find(&client, &topic, is_encoded).await;
         let by_crc32 = match self.partitioner {

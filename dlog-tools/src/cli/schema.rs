@@ -78,8 +78,8 @@ async fn show(name: Name, args: SchemaArgs) -> anyhow::Result<Exit> {
     }
     // An id may be in many subjects.
     let (id, subject, version) = match name {
-        Name::Id(dlog_schema::SchemaId::Number(id)) => (Some(id), None, None),
-        Name::Id(_) => (found.id, None, None),
+        Name::Id(dlog_schema::SchemaId::Number(id), _) => (Some(id), None, None),
+        Name::Id(..) => (found.id, None, None),
         Name::Subject(subject, _) => (found.id, Some(subject), found.version),
     };
     out::json(&json!({

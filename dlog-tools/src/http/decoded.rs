@@ -108,11 +108,11 @@ async fn read(call: &Call, places: &BTreeSet<Place>) -> Result<BTreeMap<Place, S
 /// The texts of the records' schemas by their ids, or why one can't be had.
 async fn schemas(call: &Call, records: &[Stored]) -> Result<child::Texts, Problem> {
     let registry = call.gateway.registry.open(call.caller.client.clone(), Some(TIMEOUT / 2), Box::new(drop));
-    let ids = |stored: &Stored| Part::BOTH.map(|part| part.frame(&stored.record()).map(|frame| frame.id));
+    let ids = |stored: &Stored| Part::BOTH.map(|part| part.frame(&stored.record()).map(|frame| (part, frame.id)));
     let mut texts = child::Texts::new();
     let mut bytes = 0;
-    for id in BTreeSet::from_iter(records.iter().flat_map(ids).flatten()) {
-        let found = match registry.schema(&Name::Id(id)).await {
+    for (part, id) in BTreeSet::from_iter(records.iter().flat_map(ids).flatten()) {
+        let found = match registry.schema(&Name::in_topic(call.name(), part, id)).await {
             // Other bytes begin with a zero too, so a cluster without a registry isn't at fault.
             Err(RegistryError { cause: Cause::MissingTopic, message }) => Err(message.replace("\nnext:", ";")),
             answer => answer?,
@@ -121,7 +121,7 @@ async fn schemas(call: &Call, records: &[Stored]) -> Result<child::Texts, Proble
         if bytes > BYTES_MAX {
             return Err(too_large());
         }
-        texts.insert(id.to_string(), found);
+        texts.insert(child::label(part, id), found);
     }
     Ok(texts)
 }

@@ -33,6 +33,8 @@ struct State {
     bytes: usize,
     /// Whether a record isn't at the offset that Redpanda has written into its key.
     has_moved_records: bool,
+    /// The last version whose record isn't what a registry writes, and why.
+    unreadable: Option<((String, u32), String)>,
 }
 
 struct Version {
@@ -58,22 +60,32 @@ impl State {
             self.has_moved_records = true;
             return;
         }
+        self.unreadable.take_if(|((subject, version), _)| *subject == key.subject && Some(*version) == key.version);
         match (key.keytype.as_deref(), key.version, record.value.as_deref()) {
             (Some("SCHEMA"), Some(version), None) => {
                 self.bytes -= self.versions.remove(&(key.subject, version)).map_or(0, |old| old.bytes);
             }
             (Some("SCHEMA"), Some(version), Some(value)) => {
-                let Ok(schema) = serde_json::from_slice::<Registered>(value) else { return };
+                let mut schema = match serde_json::from_slice::<Registered>(value) {
+                    Ok(schema) => schema,
+                    Err(error) => {
+                        self.unreadable = Some(((key.subject, version), error.to_string()));
+                        return;
+                    }
+                };
                 let is_deleted = schema.deleted == Some(true);
-                let schema =
-                    Arc::new(Registered { subject: Some(key.subject.clone()), version: Some(version), ..schema });
+                schema.subject = Some(key.subject.clone());
+                schema.version = Some(version);
+                let schema = Arc::new(schema);
                 let bytes = VERSION_BYTES + 2 * key.subject.len() + value.len();
                 self.bytes += bytes;
                 let old = self.versions.insert((key.subject, version), Version { schema, is_deleted, bytes });
                 self.bytes -= old.map_or(0, |old| old.bytes);
             }
             (Some("DELETE_SUBJECT"), _, Some(value)) => {
-                let Ok(Key { subject, version: Some(last), .. }) = serde_json::from_slice(value) else { return };
+                let Ok(Key { subject, version, .. }) = serde_json::from_slice(value) else { return };
+                // Redpanda names no version.
+                let last = version.unwrap_or(u32::MAX);
                 let deleted = self.versions.range_mut((subject.clone(), 0)..=(subject, last));
                 deleted.for_each(|(_, version)| version.is_deleted = true);
             }
@@ -81,21 +93,28 @@ impl State {
         }
     }
 
+    /// Each context has its own ids. As in Confluent's registry, the subject chooses among them.
+    fn by_id(&self, id: u32, subject: Option<&str>) -> Result<Option<&Arc<Registered>>, String> {
+        let all = || self.versions.values().map(|version| &version.schema).filter(|it| it.id == Some(id));
+        let mut found = Vec::from_iter(all().filter(|it| it.subject.as_deref() == subject));
+        if found.is_empty() {
+            found.extend(all().filter(|it| it.in_context().is_some_and(|(_, own)| Some(own) == subject)));
+        }
+        if found.is_empty() {
+            found.extend(all());
+        }
+        if found.iter().skip(1).any(|other| !other.is_like(found[0])) {
+            let advice = "give --schema-registry the URL of the right context, like https://HOST/contexts/.NAME";
+            return Err(format!("different schemas have the id {id}; {advice}"));
+        }
+        Ok(found.first().copied())
+    }
+
     /// `Ok(None)` if there is none.
     fn find(&self, name: &Name, with_deleted: bool) -> Result<Option<&Arc<Registered>>, String> {
         match name {
-            Name::Id(SchemaId::Guid(_)) => Err("only the registry's URL in --schema-registry finds a GUID".into()),
-            Name::Id(SchemaId::Number(id)) => {
-                let mut all = self.versions.values().map(|version| &version.schema).filter(|it| it.id == Some(*id));
-                let first = all.next();
-                let is_like = |a: &Registered, b: &Registered| a.schema == b.schema && a.references() == b.references();
-                if first.is_some_and(|first| all.any(|other| !is_like(first, other))) {
-                    let advice =
-                        "give --schema-registry the URL of the right context, like https://HOST/contexts/.NAME";
-                    return Err(format!("different schemas have the id {id}; {advice}"));
-                }
-                Ok(first)
-            }
+            Name::Id(SchemaId::Guid(_), _) => Err("only the registry's URL in --schema-registry finds a GUID".into()),
+            Name::Id(SchemaId::Number(id), subject) => self.by_id(*id, subject.as_deref()),
             Name::Subject(subject, number) => {
                 let (first, last) = number.map_or((0, u32::MAX), |number| (number, number));
                 let mut all = self.versions.range((subject.clone(), first)..=(subject.clone(), last));
@@ -183,6 +202,13 @@ impl SchemaTopic {
         deletes.then(|| format!("retention deletes the schemas in topic {}; `{alter}` keeps them", self.name))
     }
 
+    /// A warning if a version was passed over.
+    pub async fn unreadable(&self) -> Option<String> {
+        let ((subject, version), why) = self.state.lock().await.unreadable.clone()?;
+        let name = Name::Subject(subject, Some(version));
+        Some(text::escape(&format!("the record of {name} in topic {} is ignored: {why:.200}", self.name)).into_owned())
+    }
+
     pub async fn find(&self, name: &Name, with_deleted: bool) -> Result<Arc<Registered>, String> {
         let state = self.state.lock().await;
         state.find(name, with_deleted)?.cloned().ok_or_else(|| {
@@ -247,7 +273,23 @@ mod tests {
     #[test]
     fn an_id_of_two_contexts_is_not_guessed() {
         let state = state(&[version("s", 1, 1, "a"), version("t", 1, 1, "a"), version(":.eu:s", 1, 1, "b")]);
-        let error = state.find(&Name::Id(SchemaId::Number(1)), false).expect_err("two schemas");
+        let error = state.find(&Name::Id(SchemaId::Number(1), None), false).expect_err("two schemas");
         assert!(error.contains("context"), "{error}");
+    }
+
+    #[test]
+    fn the_subject_chooses_the_context_and_spelling_does_not_count() {
+        let [sorted, unsorted] = [r#"{"a":1,"b":2}"#, r#"{"b": 2, "a": 1}"#];
+        let versions = [("s", 1, "a"), (":.eu:t", 1, "b"), ("u", 2, sorted), ("v", 2, unsorted)];
+        let state = state(&versions.map(|(subject, id, text)| version(subject, 1, id, text)));
+        for (id, subject, wanted) in [(1, "s", "a"), (1, "t", "b"), (2, "other", sorted)] {
+            assert_eq!(state.by_id(id, Some(subject)).expect("one schema").expect("it exists").schema, wanted);
+        }
+    }
+
+    #[test]
+    fn redpanda_deletes_a_subject_without_naming_a_version() {
+        let deletion = (json!({"keytype": "DELETE_SUBJECT", "subject": "s"}), json!({"subject": "s"}));
+        assert_eq!(text(&state(&[version("s", 1, 7, "a"), deletion]), "s"), None);
     }
 }

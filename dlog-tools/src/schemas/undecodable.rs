@@ -1,8 +1,10 @@
-//! [`Undecodable`]: what `consume` and SQL say about records that they can't decode.
+//! [`Undecodable`]: what `consume` and SQL say about records that they can't decode for certain.
 
 use super::settings::OnUndecodable;
 use crate::format::records::framing::Part;
 use dlog_client::ConsumedRecord;
+use dlog_core::text::escape;
+use dlog_schema::{Decoded, SchemaId};
 use std::collections::BTreeSet;
 
 /// The most reasons that get a warning of their own.
@@ -29,21 +31,42 @@ impl Undecodable {
         part: Part,
         why: String,
     ) -> Result<Option<String>, String> {
-        let ConsumedRecord { partition, offset, record } = found;
-        let id = part.frame(record).map(|frame| frame.id.to_string()).unwrap_or_default();
-        let part = part.name();
-        let text = |why| {
-            let place = format!("offset {offset} in partition {partition} of {topic}");
-            format!("the {part} at {place} can't be decoded with schema {id}: {}", dlog_core::text::escape(why))
+        let id = part.frame(&found.record).map(|frame| frame.id);
+        let text = |why: &str| {
+            let schema = id.map(|id| format!(" with schema {id}")).unwrap_or_default();
+            let hint = match id {
+                Some(SchemaId::Number(0)) => "; it may be a plain number, or have Apicurio's id of eight bytes",
+                _ => "",
+            };
+            format!("{} can't be decoded{schema}: {}{hint}", place((topic, found), part), escape(why))
         };
         if self.policy == OnUndecodable::Fail {
             return Err(text(&why) + "\nnext: --on-undecodable raw passes such records unchanged");
         }
         self.count += 1;
-        let is_new = self.reasons.len() < REASONS_MAX && !self.reasons.contains(&why);
-        let warning = is_new.then(|| text(&why));
-        self.reasons.extend(is_new.then_some(why));
-        Ok(warning)
+        Ok(self.is_new(&why).then(|| text(&why)))
+    }
+
+    /// Counts a part without a frame if it isn't text. It passes in any case.
+    pub fn meet_unframed(&mut self, at: (&str, &ConsumedRecord), part: Part) -> Option<String> {
+        let framing = part.other_framing(&at.1.record)?;
+        self.count += 1;
+        let text = || format!("{} has {framing}, but only Confluent's wire format is decoded", place(at, part));
+        self.is_new(framing).then(text)
+    }
+
+    /// A warning if the JSON of a part may mislead, and that reason is new.
+    pub fn meet_decoded(&mut self, at: (&str, &ConsumedRecord), part: Part, decoded: &Decoded) -> Option<String> {
+        let why = match &decoded.also_fits {
+            Some(other) => format!("is read as Java would, but clients that count map entries mean {}", escape(other)),
+            None if decoded.is_complete => return None,
+            None => "has fields that its schema lacks, and the JSON leaves out".to_owned(),
+        };
+        self.is_new(&why).then(|| format!("{} {why}", place(at, part)))
+    }
+
+    fn is_new(&mut self, reason: &str) -> bool {
+        self.reasons.len() < REASONS_MAX && !self.reasons.contains(reason) && self.reasons.insert(reason.to_owned())
     }
 
     /// The warning for the end, if any have passed.
@@ -54,4 +77,8 @@ impl Undecodable {
             count => Some(format!("{count} keys or values could not be decoded, and were passed unchanged")),
         }
     }
+}
+
+fn place((topic, found): (&str, &ConsumedRecord), part: Part) -> String {
+    format!("the {} at offset {} in partition {} of {topic}", part.name(), found.offset, found.partition)
 }

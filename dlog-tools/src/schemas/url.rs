@@ -8,7 +8,7 @@ use dlog_schema::SchemaId;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::header::{ACCEPT, AUTHORIZATION};
 use reqwest::{Client, StatusCode, redirect};
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,17 +23,29 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'
 pub struct Api {
     endpoint: Endpoint,
     client: OnceCell<Client>,
+    is_registry: OnceCell<()>,
 }
 
 impl Api {
     pub fn new(endpoint: Endpoint) -> Api {
-        Api { endpoint, client: OnceCell::new() }
+        Api { endpoint, client: OnceCell::new(), is_registry: OnceCell::new() }
     }
 
     pub async fn find(&self, name: &Name, with_deleted: bool) -> Answer<Arc<Registered>> {
         let path = match name {
-            Name::Id(id @ SchemaId::Number(_)) => format!("schemas/ids/{id}"),
-            Name::Id(guid) => format!("schemas/guids/{guid}"),
+            Name::Id(id @ SchemaId::Number(_), subject) => {
+                if let Some(subject) = subject {
+                    match self.get(&format!("schemas/ids/{id}?subject={}", utf8_percent_encode(subject, ESCAPED))).await
+                    {
+                        Ok(Some(found)) => return Ok(Ok(Arc::new(found))),
+                        Err(error) if error.cause == Cause::Outage => return Err(error),
+                        // The subject is only a guess, since serializers can name theirs otherwise.
+                        _ => {}
+                    }
+                }
+                format!("schemas/ids/{id}")
+            }
+            Name::Id(guid, _) => format!("schemas/guids/{guid}"),
             // In a URL these would lead to another path.
             Name::Subject(subject, _) if subject.bytes().all(|byte| byte == b'.') => return Ok(Err(self.lacks(name))),
             Name::Subject(subject, version) => {
@@ -42,7 +54,19 @@ impl Api {
                 format!("subjects/{}/versions/{version}{query}", utf8_percent_encode(subject, ESCAPED))
             }
         };
-        Ok(self.get(&path).await?.map(Arc::new).ok_or_else(|| self.lacks(name)))
+        match self.get(&path).await? {
+            Some(found) => Ok(Ok(Arc::new(found))),
+            None if matches!(name, Name::Id(..)) && self.has_wrong_path().await => {
+                Err(self.error(Cause::Other, "has no list of subjects", "the path in --schema-registry"))
+            }
+            None => Ok(Err(self.lacks(name))),
+        }
+    }
+
+    /// Under a wrong path, every schema seems to be missing.
+    async fn has_wrong_path(&self) -> bool {
+        let probe = || async { if let Ok(None) = self.get::<IgnoredAny>("subjects").await { Err(()) } else { Ok(()) } };
+        self.is_registry.get_or_try_init(probe).await.is_err()
     }
 
     pub async fn subjects(&self) -> Result<Vec<String>, RegistryError> {

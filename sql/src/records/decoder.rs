@@ -102,14 +102,20 @@ impl Decoder {
     }
 
     /// `None` if this part isn't framed.
-    pub async fn part(&self, part: Part, found: &ConsumedRecord) -> Result<Option<Result<Json, String>>> {
+    pub async fn part(&self, topic: &str, part: Part, found: &ConsumedRecord) -> Result<Option<Result<Json, String>>> {
         let Some(frame @ Frame { id, .. }) = part.frame(&found.record) else { return Ok(None) };
-        let codec = match self.schemas.cached(id) {
+        let codec = match self.schemas.cached(topic, part, id) {
             Some(known) => known,
-            None => self.ask(async move |schemas| schemas.codec(id).await).await?,
+            None => {
+                let topic = topic.to_owned();
+                self.ask(async move |schemas| schemas.codec(&topic, part, id).await).await?
+            }
         };
         Ok(Some(codec.and_then(|codec| {
             let (decoded, schema) = codec.decode(&frame)?;
+            if !decoded.is_complete || decoded.also_fits.is_some() {
+                self.tell(|undecodable| Ok(undecodable.meet_decoded((topic, found), part, &decoded)))?;
+            }
             let text = String::from_utf8(decoded.json).expect("JSON is text");
             Ok(Json { text, is_complete: decoded.is_complete, schema, codec })
         })))
@@ -121,13 +127,15 @@ impl Decoder {
         let mut bytes = 0;
         for (index, found) in records.iter().enumerate() {
             for &part in parts.iter().filter(|part| self.decodes(**part)) {
-                let json = match self.part(part, found).await?.transpose() {
-                    Ok(json) => json,
-                    Err(why) => match self.pass((topic, found), part, why) {
-                        Ok(()) => None,
-                        Err(error) => return Ok(Decoded { failure: Some((index, error)), ..decoded }),
-                    },
+                let (json, passed) = match self.part(topic, part, found).await? {
+                    Some(Ok(json)) => (Some(json), Ok(())),
+                    Some(Err(why)) => (None, self.tell(|it| it.meet((topic, found), part, why))),
+                    None if part.other_framing(&found.record).is_none() => (None, Ok(())),
+                    None => (None, self.tell(|it| Ok(it.meet_unframed((topic, found), part)))),
                 };
+                if let Err(text) = passed {
+                    return Ok(Decoded { failure: Some((index, Kind::Data.error(text))), ..decoded });
+                }
                 bytes += json.as_ref().map_or(0, |json| json.text.len());
                 if part == Part::Key { &mut decoded.keys } else { &mut decoded.values }.push(json);
             }
@@ -140,12 +148,13 @@ impl Decoder {
         Ok(decoded)
     }
 
-    /// Lets an undecodable part pass with a warning, if the flags allow that.
-    fn pass(&self, place: (&str, &ConsumedRecord), part: Part, why: String) -> Result<()> {
+    /// Adds the warning about a part, and renews the count of those that have passed unchanged.
+    fn tell(&self, meet: impl FnOnce(&mut Undecodable) -> Result<Option<String>, String>) -> Result<(), String> {
         let mut undecodable = self.undecodable.lock().expect("no holder panics");
-        let warning = undecodable.meet(place, part, why).map_err(|text| Kind::Data.error(text))?;
-        warning.into_iter().for_each(|text| self.warnings.add(text));
-        self.warnings.replace("undecodable".into(), || undecodable.summary().unwrap_or_default());
+        meet(&mut undecodable)?.into_iter().for_each(|text| self.warnings.add(text));
+        if let Some(summary) = undecodable.summary() {
+            self.warnings.replace("undecodable".into(), || summary);
+        }
         Ok(())
     }
 }

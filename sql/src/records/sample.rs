@@ -183,8 +183,13 @@ impl Inference {
         let mut known = BTreeSet::new();
         let mut messages = BTreeSet::new();
         for found in records {
-            match decoder.part(Part::Value, found).await? {
-                None => self.add(found.record.value.as_deref().unwrap_or_default()),
+            match decoder.part(topic, Part::Value, found).await? {
+                None => {
+                    self.add(found.record.value.as_deref().unwrap_or_default());
+                    if let Some(framing) = Part::Value.other_framing(&found.record) {
+                        self.undecodable = Some(format!("one has {framing}"));
+                    }
+                }
                 // A scan that meets it says why.
                 Some(Err(why)) => self.undecodable = Some(why),
                 Some(Ok(json)) if known.contains(&(json.schema.id, json.schema.message.clone())) => {}

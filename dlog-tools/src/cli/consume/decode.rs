@@ -12,13 +12,12 @@ pub struct Decoder {
     parts: Vec<Part>,
     filter: Filter,
     undecodable: Undecodable,
-    has_left_out: bool,
 }
 
 impl Decoder {
     pub fn new(args: &DecodeArgs, schemas: Schemas, filter: Filter) -> Decoder {
         let undecodable = Undecodable::new(args.on_undecodable);
-        Decoder { schemas, parts: args.parts(), filter, undecodable, has_left_out: false }
+        Decoder { schemas, parts: args.parts(), filter, undecodable }
     }
 
     /// Replaces the framed parts by their JSON. It waits only for a schema that is new.
@@ -28,23 +27,17 @@ impl Decoder {
     pub async fn decode(&mut self, topic: &str, found: &mut ConsumedRecord) -> anyhow::Result<UsedSchemas> {
         let mut used = UsedSchemas::default();
         for &part in &self.parts {
-            let Some(frame) = part.frame(&found.record) else { continue };
-            match self.schemas.codec(frame.id).await?.and_then(|codec| codec.decode(&frame)) {
+            let Some(frame) = part.frame(&found.record) else {
+                warn(self.undecodable.meet_unframed((topic, found), part));
+                continue;
+            };
+            match self.schemas.codec(topic, part, frame.id).await?.and_then(|codec| codec.decode(&frame)) {
                 Ok((decoded, schema)) => {
-                    if !decoded.is_complete && !std::mem::replace(&mut self.has_left_out, true) {
-                        let ConsumedRecord { partition, offset, .. } = found;
-                        out::note(format!(
-                            "warning: the JSON leaves out fields that their schema lacks, first at offset {offset} in \
-                             partition {partition} of {topic}"
-                        ));
-                    }
+                    warn(self.undecodable.meet_decoded((topic, found), part, &decoded));
                     *part.of_mut(&mut found.record) = Some(decoded.json.into());
                     *used.of_mut(part) = Some(schema);
                 }
-                Err(why) => {
-                    let warning = self.undecodable.meet((topic, found), part, why);
-                    warning.map_err(anyhow::Error::msg)?.into_iter().for_each(|it| out::note(format!("warning: {it}")));
-                }
+                Err(why) => warn(self.undecodable.meet((topic, found), part, why).map_err(anyhow::Error::msg)?),
             }
         }
         Ok(used)
@@ -61,6 +54,12 @@ impl Decoder {
     }
 
     pub fn print_summary(&self) {
-        self.undecodable.summary().into_iter().for_each(|text| out::note(format!("warning: {text}")));
+        warn(self.undecodable.summary());
+    }
+}
+
+fn warn(text: Option<String>) {
+    if let Some(text) = text {
+        out::note(format!("warning: {text}"));
     }
 }

@@ -54,19 +54,30 @@ impl EncodeArgs {
     pub async fn open(
         &self,
         registry: Option<&Arc<Registry>>,
-        client: &Client,
+        (client, topic): (&Client, &str),
         args: &ClientArgs,
     ) -> anyhow::Result<Option<Arc<Encoding>>> {
         let Some(registry) = registry else { return Ok(None) };
         let schemas = schema::open(registry, client, Some(args.timeout()));
-        let find = async |flag: &str, name: &Option<Name>, message: &Option<String>| {
-            let Some(name) = name else { return Ok(None) };
+        let find = async |flag: &str, part: Part, name: &Option<Name>, message: &Option<String>| {
+            let name = match name {
+                Some(Name::Id(id, _)) => &Name::in_topic(topic, part, *id),
+                Some(subject) => subject,
+                None => return Ok(None),
+            };
             let encoder = schemas.compile(name).await?.and_then(|compiled| encoder(&compiled, message.as_deref()));
             encoder.map(Some).map_err(anyhow::Error::msg).with_context(|| format!("can't use {flag}"))
         };
-        let key = find("--key-schema", &self.key_schema, &self.key_message).await?;
-        let value = find("--schema", &self.schema, &self.message).await?;
-        Ok(Some(Arc::new(Encoding { schemas, runtime: Handle::current(), key, value, named: Mutex::default() })))
+        let key = find("--key-schema", Part::Key, &self.key_schema, &self.key_message).await?;
+        let value = find("--schema", Part::Value, &self.schema, &self.message).await?;
+        Ok(Some(Arc::new(Encoding {
+            topic: topic.to_owned(),
+            schemas,
+            runtime: Handle::current(),
+            key,
+            value,
+            named: Mutex::default(),
+        })))
     }
 }
 
@@ -75,10 +86,11 @@ fn encoder(compiled: &Compiled, message: Option<&str>) -> Result<Arc<Encoder>, S
     compiled.codec.encoder(id, message).map(Arc::new).map_err(|error| error.to_string())
 }
 
-/// An id, a type and a message.
-type Naming = (u32, Option<&'static str>, Option<String>);
+/// A part with its id, type and message.
+type Naming = (Part, u32, Option<&'static str>, Option<String>);
 
 pub struct Encoding {
+    topic: String,
     schemas: Schemas,
     runtime: Handle,
     /// The encoders of the flags.
@@ -113,7 +125,9 @@ impl Encoding {
             let named = used.of_mut(part).take();
             let encoder = match (of_flag, &named) {
                 (Some(encoder), _) => Arc::clone(encoder),
-                (None, Some(named)) => self.named(named).map_err(|why| format!("{}_schema: {why}", part.name()))?,
+                (None, Some(named)) => {
+                    self.named(part, named).map_err(|why| format!("{}_schema: {why}", part.name()))?
+                }
                 (None, None) => continue,
             };
             let encoded = match part {
@@ -127,14 +141,14 @@ impl Encoding {
         Ok(())
     }
 
-    fn named(&self, SchemaJson { id, kind, message }: &SchemaJson) -> Result<Arc<Encoder>, String> {
+    fn named(&self, part: Part, SchemaJson { id, kind, message }: &SchemaJson) -> Result<Arc<Encoder>, String> {
         let id = id.ok_or("it has no id; name a schema with --schema or --key-schema")?;
-        let naming = (id, kind.map(|kind| kind.name()), message.clone());
+        let naming = (part, id, kind.map(|kind| kind.name()), message.clone());
         let mut named = self.named.lock().expect("no holder panics");
         if let Some(known) = named.get(&naming) {
             return Ok(Arc::clone(known));
         }
-        let compiled = self.runtime.block_on(self.schemas.codec(SchemaId::Number(id)));
+        let compiled = self.runtime.block_on(self.schemas.codec(&self.topic, part, SchemaId::Number(id)));
         let compiled = compiled.map_err(|error| error.message.replace("\nnext:", ";"))??;
         let found = compiled.codec.kind();
         if kind.is_some_and(|kind| kind != found) {

@@ -25,7 +25,7 @@ pub async fn produce(
 ) -> anyhow::Result<Exit> {
     let prepare = async {
         let client = args.client.connect().await?;
-        let encoding = args.encode.open(registry.as_ref(), &client, &args.client).await?;
+        let encoding = args.encode.open(registry.as_ref(), (&client, args.topic.as_str()), &args.client).await?;
         Ok((read(args.plan(FileStarts::default(), encoding), input).await?, client))
     };
     let (lines, client) = match prepare.await {

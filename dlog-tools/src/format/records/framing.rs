@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// What of a record may have a schema.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Part {
     Key,
     Value,
@@ -22,6 +22,11 @@ impl Part {
             Part::Key => "key",
             Part::Value => "value",
         }
+    }
+
+    /// The subject under which serializers register its schemas by default.
+    pub fn subject(self, topic: &str) -> String {
+        format!("{topic}-{}", self.name())
     }
 
     /// The header in which some serializers put the id, and not before the data.
@@ -39,15 +44,35 @@ impl Part {
         }
     }
 
+    /// `None` if this part is null or encrypted.
+    pub fn readable(self, record: &Record) -> Option<&[u8]> {
+        match self {
+            Part::Key => record.key.as_deref(),
+            Part::Value if is_sealed(record) => None,
+            Part::Value => record.value.as_deref(),
+        }
+    }
+
     /// `None` if this part is null, encrypted, or names no schema.
     pub fn frame(self, record: &Record) -> Option<Frame<'_>> {
-        let bytes = match self {
-            Part::Key => record.key.as_deref()?,
-            Part::Value => record.value.as_deref()?,
-        };
         let header = record.headers.iter().rfind(|header| header.key == self.header());
-        let frame = Frame::of(bytes, header.and_then(|header| header.value.as_deref()));
-        frame.filter(|_| self == Part::Key || !is_sealed(record))
+        Frame::of(self.readable(record)?, header.and_then(|header| header.value.as_deref()))
+    }
+
+    /// What a part without a frame seems to have instead, unless it is text.
+    pub fn other_framing(self, record: &Record) -> Option<&'static str> {
+        let bytes = self.readable(record)?;
+        let is_apicurio = |name: &str| name.strip_prefix("apicurio.").is_some_and(|it| it.starts_with(self.name()));
+        // Logs have white space and the escapes of colours.
+        let is_control = |byte: &u8| matches!(byte, 0..=0x08 | 0x0b..=0x0c | 0x0e..=0x1a | 0x1c..=0x1f);
+        match bytes {
+            [b'{', .., b'}'] => None,
+            _ if record.headers.iter().any(|header| is_apicurio(&header.key)) => Some("its id in Apicurio's header"),
+            [3, 0 | 5, ..] if bytes.len() >= 18 => Some("the prefix of AWS Glue's registry"),
+            [0xc3, 1, ..] if bytes.len() >= 10 => Some("Avro's single-object encoding"),
+            _ if bytes.iter().any(is_control) || str::from_utf8(bytes).is_err() => Some("binary data without an id"),
+            _ => None,
+        }
     }
 }
 

@@ -11,7 +11,7 @@ use crate::http::problem::Problem;
 use crate::schemas::Compiled;
 use dlog_client::{Header, Record, TimestampMs};
 use dlog_core::limits::MIB;
-use dlog_schema::{Frame, Schema};
+use dlog_schema::{Frame, Schema, SchemaId};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -29,8 +29,13 @@ const DECODED_BYTES_MAX: usize = 16 * MIB;
 /// The most that is read from a child. Escapes make the text of a record longer than its bytes.
 const OUTPUT_BYTES_MAX: u64 = 128 * MIB as u64;
 
-/// By the text of its id: the number and the text of each schema, or why there is none.
+/// By its [`label`]: the number and the text of each schema, or why there is none.
 pub type Texts = BTreeMap<String, Result<(Option<u32>, Schema), String>>;
+
+/// Keys and values may be in different contexts, each with its own ids.
+pub fn label(part: Part, id: SchemaId) -> String {
+    format!("{} {id}", part.name())
+}
 
 /// What a child gets on standard input. It answers with a line of JSON for each record.
 #[derive(Serialize, Deserialize)]
@@ -115,8 +120,8 @@ pub fn decode_piped() -> anyhow::Result<()> {
     let mut room = DECODED_BYTES_MAX;
     for stored in &job.records {
         let line = job.answer(stored, |part, frame, used| {
-            let codec = codecs.entry(frame.id).or_insert_with(|| {
-                let (id, schema) = job.schemas.get(&frame.id.to_string()).ok_or("its schema wasn't sent")?.as_ref()?;
+            let codec = codecs.entry((part, frame.id)).or_insert_with(|| {
+                let (id, schema) = job.schemas.get(&label(part, frame.id)).ok_or("its schema wasn't sent")?.as_ref()?;
                 Compiled::new(*id, schema, job.proto_path.clone())
             });
             let (decoded, schema) = codec.as_ref()?.decode(frame)?;
@@ -148,7 +153,7 @@ fn answers(command: &mut Command, job: &Job, time_max: Duration) -> io::Result<V
     let has_work = job.schemas.values().any(Result::is_ok);
     let mut lines = if has_work { converse(command, job, time_max)? } else { Vec::new() };
     lines.truncate(job.records.len());
-    let refuse = |_: Part, frame: &Frame<'_>, _: &mut UsedSchemas| match job.schemas.get(&frame.id.to_string()) {
+    let refuse = |part: Part, frame: &Frame<'_>, _: &mut UsedSchemas| match job.schemas.get(&label(part, frame.id)) {
         Some(Err(why)) => Err(why.clone()),
         _ => Err("the process that decodes has run out of time or memory, or was ended".to_owned()),
     };
@@ -192,7 +197,7 @@ mod tests {
             let value = Field(Some(b"\0\0\0\0\x07\x02".to_vec().into()));
             Stored { partition: 0, offset, timestamp: 1, key: Field(None), value, headers: Vec::new() }
         };
-        let schemas = Texts::from([("7".to_owned(), Ok((Some(7), schema)))]);
+        let schemas = Texts::from([("value 7".to_owned(), Ok((Some(7), schema)))]);
         let job =
             Job { topic: "t".into(), value_max: None, proto_path: None, schemas, records: vec![stored(0), stored(1)] };
         for (script, seconds, answered) in [("printf '{}\\n{\"cut'; kill -9 $$", 60, 1), ("exec sleep 60", 1, 0)] {
