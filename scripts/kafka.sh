@@ -83,6 +83,7 @@ part_shared() {
 part_queues() {
     DLOG_JAVA_CLIENTS=$(scripts/java-client.sh 4.3.0) DLOG_KAFKA_GO=$(scripts/kafka-go.sh) \
         scripts/interop.sh long_queues.py
+    scripts/interop.sh long_queue_day.py
 }
 
 part_flink() {

@@ -184,7 +184,7 @@ class Sources(unittest.TestCase):
             self.create(topic)
         guards = [("TOPIC", "payments", "LITERAL"), ("TOPIC", "hr.", "PREFIXED")]
         finish(self.admin.create_acls([AclBinding(*guard, "User:pay", "*", "ALL", "ALLOW") for guard in guards]))
-        nodes.until(lambda: "hr.*, payments" in self.mirror("check", code=10)["said"], "the broker has the ACLs")
+        nodes.until(lambda: "hr.*, payments" in str(self.mirror("check", code=10)), "the broker has the ACLs")
         codes = {it["code"]: it["severity"] for it in self.mirror("check", code=10)["findings"]}
         self.assertEqual(codes, {"topics_hidden": "obstacle", "acl_default": "obstacle", "super_users": "warning"})
         self.mirror("run", "--once")

@@ -1,4 +1,4 @@
-"""Measures queues beside Kafka 4.3 and NATS JetStream, and the cost of delayed jobs: `make bench-queues`.
+"""Measures queues beside Kafka 4.3 and NATS JetStream, and the cost of delayed and dead jobs: `make bench-queues`.
 
 The comparison needs `go` and `nats-server` on the PATH, and Java and Maven.
 """
@@ -69,10 +69,11 @@ def compare(stack, arguments):
         print(f"| {name} | {' | '.join(map(shown, zip(*rounds, strict=True)))} |", flush=True)
 
 
-def delayed(stack, _arguments):
-    nodes = Nodes(1)
+def scattered(stack, size, state, verb):
+    """Measures a take beside more and more jobs in a state, on so many nodes."""
+    nodes = Nodes(size)
     stack.callback(nodes.stop)
-    connection = stack.enter_context(contextlib.closing(http.client.HTTPConnection(nodes.servers)))
+    connection = stack.enter_context(contextlib.closing(http.client.HTTPConnection(nodes.addresses["n1"])))
 
     def post(path, jobs=None):
         body = jobs and json.dumps({"receipts": [job["receipt"] for job in jobs]})
@@ -95,21 +96,44 @@ def delayed(stack, _arguments):
     dlog(nodes.servers, "topic", "create", "t")
     dlog(nodes.servers, "produce", "t", stdin=b"job\n" * 210_000)
     dlog(nodes.servers, "queue", "create", "q", "--topic", "t")
-    print("| Delayed jobs | The node's memory, MiB | A take, p50, ms |\n|---|---|---|")
+    print(f"| {state} jobs | The node's memory, MiB | A take, p50, ms |\n|---|---|---|")
     count = 0
     for wanted in 0, 10_000, 100_000:
         while count < wanted:
             # No two of them are neighbours, so each costs a run of its own.
             jobs = post("take?count=1000")["jobs"]
-            post("release?delay=1h", jobs[::2])
+            post(verb, jobs[::2])
             post("accept", jobs[1::2])
             count += len(jobs[::2])
         took = statistics.median(take_ms() for _ in range(1000))
         print(f"| {count:,} | {memory_mib()} | {took:.2f} |", flush=True)
+    return nodes
+
+
+def delayed(stack, _arguments):
+    scattered(stack, 1, "Delayed", "release?delay=1h")
+
+
+def dead(stack, _arguments):
+    nodes = scattered(stack, 3, "Dead", "reject")
+
+    def describe():
+        return json.loads(dlog(nodes.servers, "queue", "describe", "q", "-o", "json", "--timeout", "60s"))
+
+    before = describe()
+    # One of them is the coordinator.
+    for name in nodes.addresses:
+        nodes.start_again(nodes.kill(name))
+    dlog(nodes.servers, "cluster", "health", "--wait", "--timeout", "60s")
+    began = time.monotonic()
+    dlog(nodes.servers, "queue", "retry", "q", "--dead", "--timeout", "60s")
+    took, after = time.monotonic() - began, describe()
+    assert (after["dead"], after["ready"]) == (0, before["ready"] + before["dead"]), (before, after)
+    print(f"After a failover, {before['dead']:,} dead jobs were retried in {took:.1f} s.")
 
 
 def main():
-    parts = {"compare": compare, "delayed": delayed}
+    parts = {"compare": compare, "delayed": delayed, "dead": dead}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--only", choices=parts)
     parser.add_argument("--seconds", type=int, default=5, help="the length of one measurement")

@@ -114,7 +114,7 @@ def settings_belong_to_the_name(s):
     s.must(a.beat(MemberEpoch=-1))
     s.check("delete", request("DeleteGroups", GroupsNames=[a.group]), errors)
     s.check("they stay", build.describe_configs(a.group, [key], kind=GROUP), value)
-    t = s.topic()
+    t = s.topic("u")
     s.must(build.produce(t, batches.batch(b"old")))
     Worker(s, t).join().takes("a new group has them")
     s.check("of an unused name", build.change_configs(s.name("c"), (0, key, "earliest"), kind=GROUP), errors)
