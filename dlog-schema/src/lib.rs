@@ -14,10 +14,13 @@ mod numbers;
 mod output;
 mod protobuf;
 mod times;
+mod types;
 mod varint;
 
 pub use error::Error;
 pub use frame::{Frame, SchemaId};
+pub use times::Temporal;
+pub use types::{FieldType, Forms, TopField};
 
 use avro::Avro;
 use error::Result;
@@ -77,22 +80,6 @@ impl Schema {
     }
 }
 
-/// What the JSON of a field can be, apart from null.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FieldType {
-    Boolean,
-    /// An `i64` holds it.
-    Integer,
-    Decimal {
-        precision: u32,
-        scale: u32,
-    },
-    Float,
-    Timestamp,
-    /// A string, an object or an array.
-    Other,
-}
-
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Decoded {
     /// One line.
@@ -106,8 +93,10 @@ pub struct Decoded {
 }
 
 /// A compiled schema.
+#[derive(Clone)]
 pub struct Codec(Compiled);
 
+#[derive(Clone)]
 enum Compiled {
     Avro(Arc<Avro>),
     Protobuf(Arc<Protobuf>),
@@ -128,9 +117,13 @@ impl Codec {
         }))
     }
 
-    /// A type that the schema defines twice, differently, so that its readers may disagree.
+    /// Why other programs may read its records differently.
     pub fn conflict(&self) -> Option<&str> {
-        if let Compiled::Avro(avro) = &self.0 { avro.conflict.as_deref() } else { None }
+        match &self.0 {
+            Compiled::Avro(avro) => avro.conflict.as_deref(),
+            Compiled::Protobuf(file) => file.conflict.as_deref(),
+            Compiled::Json(_) => None,
+        }
     }
 
     pub fn kind(&self) -> Kind {
@@ -143,19 +136,56 @@ impl Codec {
 
     /// # Errors
     /// If the data doesn't fit the schema, or is beyond the [`limits`].
-    pub fn decode(&self, frame: &Frame<'_>) -> Result<Decoded> {
+    pub fn decode(&self, frame: &Frame<'_>, forms: Forms) -> Result<Decoded> {
         match &self.0 {
-            Compiled::Avro(avro) => avro::decode(avro, frame.data),
-            Compiled::Protobuf(file) => file.decode(frame),
+            Compiled::Avro(avro) => avro::decode(avro, avro.root, frame.data, forms),
+            Compiled::Protobuf(file) => file.decode(frame, forms),
             Compiled::Json(_) => json::decode(frame.data),
         }
     }
 
-    /// The fields at the top level, if the schema fixes them. `message` is by default the first.
-    pub fn fields(&self, message: Option<&str>) -> Option<Vec<(String, FieldType)>> {
+    /// The full name of its record, or of its first message.
+    pub fn record_name(&self) -> Option<&str> {
         match &self.0 {
-            Compiled::Avro(avro) => avro.fields(),
-            Compiled::Protobuf(file) => file.fields(file.message(message).ok()?),
+            Compiled::Avro(avro) => avro.record_name(),
+            Compiled::Protobuf(file) => file.first_name(),
+            Compiled::Json(_) => None,
+        }
+    }
+
+    /// A codec that reads this one's data with the names and defaults of a newer version. It is only
+    /// for decoding, in these `forms`. Fields that `reader` lacks stay. `None` if the two have no
+    /// record or message in common.
+    ///
+    /// # Errors
+    /// If the defaults are beyond the [`limits`].
+    pub fn resolved(&self, reader: &Codec, forms: Forms) -> Result<Option<Codec>> {
+        let resolved = match (&self.0, &reader.0) {
+            (Compiled::Avro(own), Compiled::Avro(reader)) => {
+                own.resolved(reader, forms)?.map(Arc::new).map(Compiled::Avro)
+            }
+            (Compiled::Protobuf(own), Compiled::Protobuf(reader)) => {
+                own.resolved(reader)?.map(Arc::new).map(Compiled::Protobuf)
+            }
+            _ => None,
+        };
+        Ok(resolved.map(Codec))
+    }
+
+    /// The fields at the top level, if the schema fixes them. `message` is by default the first.
+    pub fn fields(&self, message: Option<&str>, forms: Forms) -> Option<Vec<TopField>> {
+        match &self.0 {
+            Compiled::Avro(avro) => avro.fields(forms),
+            Compiled::Protobuf(file) => file.fields(file.message(message).ok()?, forms),
+            Compiled::Json(_) => None,
+        }
+    }
+
+    /// The type of what these members and indexes lead to in the JSON, if the schema fixes it.
+    pub fn type_at(&self, message: Option<&str>, path: &[String], forms: Forms) -> Option<FieldType> {
+        match &self.0 {
+            Compiled::Avro(avro) => avro.type_at(path, forms),
+            Compiled::Protobuf(file) => file.type_at(file.message(message).ok()?, path, forms),
             Compiled::Json(_) => None,
         }
     }
@@ -219,4 +249,9 @@ impl Encoder {
         }
         Ok(out)
     }
+}
+
+/// A type's name without its namespace or package.
+fn short_name(full: &str) -> &str {
+    full.rsplit_once('.').map_or(full, |(_, short)| short)
 }

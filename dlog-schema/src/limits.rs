@@ -58,3 +58,11 @@ pub(crate) fn check_json(bytes: usize) -> Result<()> {
     let too_large = || Error::new(format!("its JSON would have more than {} MiB", JSON_BYTES_MAX >> 20));
     (bytes <= JSON_BYTES_MAX).then_some(()).ok_or_else(too_large)
 }
+
+/// Checks the bytes of the fields that a newer version adds to the records of an older one.
+pub(crate) fn check_added(bytes: usize) -> Result<()> {
+    if bytes > SCHEMA_BYTES_MAX {
+        return Err(Error::new(format!("its defaults have more than {} MiB", SCHEMA_BYTES_MAX >> 20)));
+    }
+    Ok(())
+}

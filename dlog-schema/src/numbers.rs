@@ -36,7 +36,7 @@ impl Exact {
     }
 
     /// The number times ten to the power of `scale`, unless that has a fraction or too many digits.
-    fn units(&self, scale: u32, digits_max: usize) -> Option<BigInt> {
+    fn units(&self, scale: i32, digits_max: usize) -> Option<BigInt> {
         if self.digits.is_empty() {
             return Some(BigInt::ZERO);
         }
@@ -85,9 +85,9 @@ pub fn float<T: FromStr + LowerExp + Into<f64> + Copy>(text: &str) -> Result<T> 
 }
 
 /// The units of a decimal, in big-endian two's complement.
-pub fn decimal(text: &str, precision: u32, scale: u32) -> Result<Vec<u8>> {
+pub fn decimal(text: &str, precision: u32, scale: i32) -> Result<Vec<u8>> {
     let exact = Exact::parse(text)?;
-    if exact.exponent + i64::from(scale) < 0 {
+    if exact.exponent + i64::from(scale) < 0 && !exact.digits.is_empty() {
         return Err(Error::new(format!("{text:.60} would be rounded to {scale} digits after the point")));
     }
     let digits_max = DECIMAL_DIGITS_MAX.min(precision as usize);
@@ -95,14 +95,24 @@ pub fn decimal(text: &str, precision: u32, scale: u32) -> Result<Vec<u8>> {
     Ok(exact.units(scale, digits_max).ok_or_else(too_large)?.to_signed_bytes_be())
 }
 
+/// The scale of a decimal that may have any: its digits after the point, with the zeros at the end.
+pub fn scale_of(text: &str) -> i32 {
+    let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
+    let fraction = mantissa.split_once('.').map_or(0, |(_, fraction)| fraction.len() as i32);
+    fraction.saturating_sub(exponent.parse().unwrap_or(0)).clamp(0, DECIMAL_DIGITS_MAX as i32)
+}
+
 /// The text of a decimal, with all digits of its scale.
-pub fn show_decimal(units: &[u8], scale: u32) -> Result<String> {
-    let scale = scale as usize;
+pub fn show_decimal(units: &[u8], scale: i32) -> Result<String> {
+    let (zeros, scale) = (scale.min(0).unsigned_abs(), scale.max(0) as usize);
     // A byte holds more than two digits.
-    if scale.max(2 * units.len()) > DECIMAL_DIGITS_MAX {
+    if scale.max(2 * units.len() + zeros as usize) > DECIMAL_DIGITS_MAX {
         return Err(Error::new(format!("a decimal has more than {DECIMAL_DIGITS_MAX} digits")));
     }
-    let units = BigInt::from_signed_bytes_be(units);
+    let mut units = BigInt::from_signed_bytes_be(units);
+    if zeros > 0 {
+        units *= BigInt::from(10).pow(zeros);
+    }
     let sign = if units < BigInt::ZERO { "-" } else { "" };
     let digits = format!("{:0>width$}", units.magnitude().to_string(), width = scale + 1);
     let (whole, fraction) = digits.split_at(digits.len() - scale);

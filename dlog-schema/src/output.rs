@@ -1,19 +1,20 @@
 //! [`Output`]: JSON text that stays within the limits while it is written.
 
 use crate::error::Result;
-use crate::{Decoded, limits};
+use crate::{Decoded, Forms, limits};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::Serialize;
 
 pub struct Output {
     pub bytes: Vec<u8>,
     pub is_complete: bool,
+    pub forms: Forms,
     level: usize,
 }
 
 impl Output {
-    pub fn for_data(data: &[u8]) -> Output {
-        Output { bytes: Vec::with_capacity(data.len() + 512), is_complete: true, level: 0 }
+    pub fn for_data(data: &[u8], forms: Forms) -> Output {
+        Output { bytes: Vec::with_capacity(data.len() + 512), is_complete: true, forms, level: 0 }
     }
 
     pub fn open(&mut self, bracket: u8) -> Result<()> {
@@ -43,6 +44,24 @@ impl Output {
         Ok(())
     }
 
+    /// Repeats the value that began at `from` under a field's former name. That is only for the top
+    /// level, where queries and exports have it as a column.
+    pub fn repeat_as(&mut self, former: Option<&str>, from: usize) -> Result<()> {
+        if let Some(name) = former
+            && self.level == 1
+        {
+            let value = from..self.bytes.len();
+            self.member(name)?;
+            self.bytes.extend_from_within(value);
+        }
+        Ok(())
+    }
+
+    /// Writes the members that a newer version has added, each a name and its JSON.
+    pub fn added(&mut self, members: &[(String, String)]) -> Result<()> {
+        members.iter().try_for_each(|(name, json)| self.member(name).map(|()| self.raw(json)))
+    }
+
     pub fn raw(&mut self, json: &str) {
         self.bytes.extend_from_slice(json.as_bytes());
     }
@@ -58,6 +77,9 @@ impl Output {
             f64::INFINITY => self.scalar("Infinity"),
             f64::NEG_INFINITY => self.scalar("-Infinity"),
             wide if wide.is_nan() => self.scalar("NaN"),
+            wide if self.forms.has_exact_floats && wide.abs() >= f64::from(1 << f32::MANTISSA_DIGITS) => {
+                self.scalar(wide)
+            }
             _ => self.scalar(number),
         }
     }

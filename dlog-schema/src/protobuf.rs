@@ -9,10 +9,11 @@ mod files;
 mod forms;
 mod link;
 mod paths;
+mod resolve;
 mod wire;
 
 use crate::error::{Error, Result};
-use crate::{FieldType, Schema};
+use crate::{FieldType, Forms, Schema, Temporal, TopField};
 use forms::Form;
 use prost_types::field_descriptor_proto::Type;
 use std::collections::BTreeMap;
@@ -30,6 +31,7 @@ pub struct Protobuf {
     named: BTreeMap<Arc<str>, Id>,
     /// The messages at the top level of the file itself.
     roots: Vec<Id>,
+    pub conflict: Option<String>,
 }
 
 #[derive(Clone, Default)]
@@ -38,6 +40,8 @@ struct Message {
     form: Form,
     /// With its extensions, in the order of their numbers.
     fields: Vec<Field>,
+    /// The names and the JSON of the fields that a newer version has added.
+    added: Vec<(String, String)>,
     oneofs: Vec<String>,
     parent: Option<Id>,
     nested: Vec<Id>,
@@ -54,6 +58,10 @@ struct Field {
     name: String,
     /// By default it is the name in camel case.
     json_name: Option<String>,
+    /// Its own name, if a newer version has renamed it.
+    former: Option<String>,
+    /// What Connect says of a decimal in an option.
+    digits: Option<Digits>,
     number: u32,
     kind: Kind,
     oneof: Option<usize>,
@@ -63,6 +71,12 @@ struct Field {
     is_group: bool,
     /// Without presence, a zero isn't written, and a missing field is read as zero.
     has_presence: bool,
+}
+
+#[derive(Clone, Copy)]
+struct Digits {
+    precision: u32,
+    scale: i32,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -131,25 +145,58 @@ impl Protobuf {
         self.named.get(url.rsplit('/').next()?).copied()
     }
 
-    pub fn fields(&self, id: Id) -> Option<Vec<(String, FieldType)>> {
-        let message = &self.messages[id];
-        let fields = message.fields.iter().map(|field| (field.name.clone(), self.type_of(field)));
-        (message.form == Form::Plain).then(|| fields.collect())
+    pub fn first_name(&self) -> Option<&str> {
+        self.roots.first().map(|id| &*self.messages[*id].name)
     }
 
-    fn type_of(&self, field: &Field) -> FieldType {
+    pub fn fields(&self, id: Id, forms: Forms) -> Option<Vec<TopField>> {
+        let message = &self.messages[id];
+        let top = |field: &Field| {
+            let kind = if field.is_repeated { FieldType::Other } else { self.type_of(field, forms) };
+            TopField { name: field.name.clone(), former: field.former.clone(), kind }
+        };
+        (message.form.shown_in(forms) == Form::Plain).then(|| message.fields.iter().map(top).collect())
+    }
+
+    pub fn type_at(&self, id: Id, path: &[String], forms: Forms) -> Option<FieldType> {
+        let (message, (name, mut rest)) = (&self.messages[id], path.split_first()?);
+        if message.form.shown_in(forms) != Form::Plain {
+            return None;
+        }
+        let mut field = message.fields.iter().find(|field| field.name == *name)?;
+        if field.is_repeated {
+            let [_, after @ ..] = rest else { return Some(FieldType::Other) };
+            rest = after;
+            field = self.entry_of(field).map_or(field, |entry| &entry.fields[1]);
+        }
         match field.kind {
-            _ if field.is_repeated => FieldType::Other,
-            Kind::Scalar(Type::Bool) => FieldType::Boolean,
-            Kind::Scalar(Type::Float | Type::Double) => FieldType::Float,
-            Kind::Scalar(Type::Uint64 | Type::Fixed64) => FieldType::Decimal { precision: 20, scale: 0 },
-            Kind::Scalar(Type::String | Type::Bytes) | Kind::Enum(_) => FieldType::Other,
-            Kind::Scalar(_) => FieldType::Integer,
-            Kind::Message(id) => match self.messages[id].form {
-                Form::Timestamp => FieldType::Timestamp,
-                Form::Wrapper => self.type_of(&self.messages[id].fields[0]),
-                _ => FieldType::Other,
-            },
+            _ if rest.is_empty() => Some(self.type_of(field, forms)),
+            Kind::Message(inner) => self.type_at(inner, rest, forms),
+            _ => None,
+        }
+    }
+
+    /// The type of one of its values.
+    fn type_of(&self, field: &Field, forms: Forms) -> FieldType {
+        let message = match field.kind {
+            Kind::Scalar(Type::Bool) => return FieldType::Boolean,
+            Kind::Scalar(Type::Float | Type::Double) => return FieldType::Float,
+            Kind::Scalar(Type::Uint64 | Type::Fixed64) => return FieldType::Decimal { precision: 20, scale: 0 },
+            Kind::Scalar(Type::String) | Kind::Enum(_) => return FieldType::Text,
+            Kind::Scalar(Type::Bytes) => return FieldType::Bytes,
+            Kind::Scalar(_) => return FieldType::Integer,
+            Kind::Message(id) => &self.messages[id],
+        };
+        match message.form.shown_in(forms) {
+            Form::Timestamp => FieldType::Temporal(Temporal::Utc),
+            Form::Date => FieldType::Temporal(Temporal::Date),
+            Form::TimeOfDay => FieldType::Temporal(Temporal::TimeOfDay),
+            Form::Decimal { .. } => {
+                field.digits.map_or(FieldType::Number, |it| FieldType::decimal(it.precision, it.scale))
+            }
+            Form::DecimalText => FieldType::Number,
+            Form::Wrapper if !message.fields[0].is_repeated => self.type_of(&message.fields[0], forms),
+            _ => FieldType::Other,
         }
     }
 }

@@ -21,12 +21,17 @@ pub enum Temporal {
     Utc,
 }
 
+/// `None` beyond the years 0 to 9999.
+pub fn civil(nanos: i128) -> Option<DateTime> {
+    let since = SignedDuration::new(nanos.div_euclid(SECOND).try_into().ok()?, nanos.rem_euclid(SECOND) as i32);
+    EPOCH.checked_add(since).ok().filter(|at| at.year() >= 0)
+}
+
 impl Temporal {
     /// `None` beyond the years 0 to 9999, or beyond a day.
-    pub fn show(self, nanos: i128) -> Option<String> {
-        let fraction = nanos.rem_euclid(SECOND) as i32;
-        let since = SignedDuration::new(nanos.div_euclid(SECOND).try_into().ok()?, fraction);
-        let at = EPOCH.checked_add(since).ok().filter(|at| at.year() >= 0)?;
+    pub(crate) fn show(self, nanos: i128) -> Option<String> {
+        let at = civil(nanos)?;
+        let fraction = at.subsec_nanosecond();
         let digits = [0, 3, 6].into_iter().find(|digits| fraction % 10_i32.pow(9 - digits) == 0).unwrap_or(9) as usize;
         match self {
             Temporal::Date => Some(at.date().to_string()),
@@ -36,7 +41,7 @@ impl Temporal {
         }
     }
 
-    pub fn read(self, value: &Value) -> Result<i128> {
+    pub(crate) fn read(self, value: &Value) -> Result<i128> {
         let wanted = match self {
             Temporal::Date => "a date like \"2026-03-01\"",
             Temporal::TimeOfDay => "a time of day like \"14:05:00\"",
@@ -44,6 +49,26 @@ impl Temporal {
             Temporal::Utc => "a time with a zone, like \"2026-03-01T14:05:00Z\"",
         };
         value.as_str().and_then(|text| self.parse(text)).ok_or_else(|| mismatch(value, wanted))
+    }
+
+    /// Reads a time as people type it: also without leading zeros, seconds, a time of day or a zone,
+    /// which is UTC then. The result serves to compare it with others of this type.
+    pub fn position(self, text: &str) -> Option<i128> {
+        self.parse(text).or_else(|| {
+            let mut padded = String::new();
+            for run in text.trim().as_bytes().chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit()) {
+                if matches!(run, [b'0'..=b'9']) && !padded.ends_with(['.', ',']) {
+                    padded.push('0');
+                }
+                padded += str::from_utf8(run).ok()?;
+            }
+            let allowed: &[Temporal] = match self {
+                Temporal::TimeOfDay => &[Temporal::TimeOfDay],
+                Temporal::Date | Temporal::Local => &[Temporal::Date, Temporal::Local],
+                Temporal::Utc => &[Temporal::Date, Temporal::Local, Temporal::Utc],
+            };
+            allowed.iter().find_map(|form| form.parse(&padded))
+        })
     }
 
     fn parse(self, text: &str) -> Option<i128> {

@@ -2,21 +2,24 @@
 //! [`Registry`] is shared by a process. Each command, statement or request looks at it through its
 //! own [`Schemas`], and so with its caller's permissions.
 
+mod compiled;
+pub mod evolution;
 mod registered;
 pub mod settings;
 mod topic;
 pub mod undecodable;
 mod url;
 
+pub use compiled::Compiled;
 pub use registered::{Name, Reference, Registered};
 
-use crate::format::records::framing::{Part, SchemaJson};
+use crate::format::records::framing::Part;
 use dlog_client::Client;
 use dlog_core::text::escape;
-use dlog_schema::{Codec, Decoded, Frame, Schema, SchemaId, limits};
+use dlog_schema::{Codec, Schema, SchemaId, limits};
 use settings::{Place, RegistryConfig};
 use std::collections::BTreeMap;
-use std::path::{Component, Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
@@ -59,32 +62,11 @@ impl Cause {
 /// The registry's answer, or why there is none. An answer may be that a schema can't be had.
 pub type Answer<T> = Result<Result<T, String>, RegistryError>;
 
-/// A compiled schema, and its id if the registry has told one.
-pub struct Compiled {
+/// The id and the texts of a schema, which nothing has compiled yet.
+pub struct Found {
     pub id: Option<u32>,
-    pub codec: Codec,
-}
-
-impl Compiled {
-    pub fn new(id: Option<u32>, schema: &Schema, proto_path: Option<PathBuf>) -> Result<Compiled, String> {
-        let codec = Codec::new(schema, move |name| import(proto_path.as_deref()?, name));
-        Ok(Compiled { id, codec: codec.map_err(|error| error.to_string())? })
-    }
-
-    pub fn decode(&self, frame: &Frame<'_>) -> Result<(Decoded, SchemaJson), String> {
-        let mut decoded = self.codec.decode(frame).map_err(|error| error.to_string())?;
-        let schema = SchemaJson { id: self.id, kind: Some(self.codec.kind()), message: decoded.message.take() };
-        Ok((decoded, schema))
-    }
-}
-
-/// Reads a file of `--proto-path`. Its name comes from a client, and must not leave the folder.
-fn import(folder: &Path, name: &str) -> Option<String> {
-    let is_plain = Path::new(name).components().all(|part| matches!(part, Component::Normal(_)));
-    let path = folder.join(name).canonicalize().ok().filter(|path| is_plain && path.is_file())?;
-    let file =
-        std::fs::File::open(&path).ok().filter(|_| folder.canonicalize().is_ok_and(|it| path.starts_with(it)))?;
-    std::io::read_to_string(std::io::Read::take(file, limits::SCHEMA_BYTES_MAX as u64 + 1)).ok()
+    pub schema: Schema,
+    registered: Arc<Registered>,
 }
 
 pub struct Registry {
@@ -138,6 +120,8 @@ type Codecs = BTreeMap<(Part, SchemaId), Result<Arc<Compiled>, String>>;
 struct Cache {
     /// By topic, since an id may mean another schema in each.
     codecs: BTreeMap<String, Codecs>,
+    /// The newest versions of subjects, by their ids. All older ones share them.
+    newest: BTreeMap<(String, Option<u32>), Codec>,
     bytes: usize,
     /// The ids that the registry couldn't give, each with the reason and the time until which that
     /// holds.
@@ -163,16 +147,16 @@ impl Schemas {
             return Ok(known);
         }
         let name = Name::in_topic(topic, part, id);
-        let (number, schema) = match self.schema(&name).await? {
+        let found = match self.schema(&name).await? {
             Ok(found) => found,
             Err(why) => return self.note_unknown(name, &why).map(|()| Err(why)),
         };
-        let compiled = self.compiled(number, &schema).map(Arc::new);
+        let compiled = self.compiled(&found).map(Arc::new);
         let mut cache = self.cache();
         if cache.codecs.values().map(Codecs::len).sum::<usize>() >= CODECS_MAX || cache.bytes > CODEC_BYTES_MAX {
-            (cache.codecs, cache.bytes) = Default::default();
+            (cache.codecs, cache.newest, cache.bytes) = Default::default();
         }
-        cache.bytes += schema.bytes();
+        cache.bytes += found.schema.bytes();
         cache.unknown.remove(&name);
         cache.codecs.entry(topic.to_owned()).or_default().insert((part, id), compiled.clone());
         Ok(compiled)
@@ -199,30 +183,34 @@ impl Schemas {
     /// The compiled schema of any name.
     pub async fn compile(&self, name: &Name) -> Answer<Compiled> {
         let found = self.schema(name).await?;
-        Ok(found.and_then(|(id, schema)| self.compiled(id, &schema)))
+        Ok(found.and_then(|found| self.compiled(&found)))
     }
 
-    fn compiled(&self, id: Option<u32>, schema: &Schema) -> Result<Compiled, String> {
-        let compiled = Compiled::new(id, schema, self.registry.proto_path.clone())?;
-        if let Some(name) = compiled.codec.conflict() {
-            (self.warn)(format!(
-                "a schema defines {} twice, so its readers may disagree; dlog takes the later one",
-                escape(name)
-            ));
+    fn compiled(&self, Found { id, schema, registered }: &Found) -> Result<Compiled, String> {
+        let compiled = Compiled::new(*id, schema, self.registry.proto_path.clone())?;
+        self.warn_of_conflict(&compiled.codec);
+        Ok(Compiled { subject: registered.subject.clone(), ..compiled })
+    }
+
+    fn warn_of_conflict(&self, codec: &Codec) {
+        if let Some(text) = codec.conflict() {
+            (self.warn)(escape(text).into_owned());
         }
-        Ok(compiled)
     }
 
-    /// The id and the texts of a schema, which nothing has parsed yet.
-    pub async fn schema(&self, name: &Name) -> Answer<(Option<u32>, Schema)> {
+    pub async fn schema(&self, name: &Name) -> Answer<Found> {
         let root = match self.find(name).await? {
             Ok(root) => root,
             Err(why) => return Ok(Err(why)),
         };
+        let id = if let Name::Id(SchemaId::Number(id), _) = name { Some(*id) } else { root.id };
+        self.with_references(id, root).await
+    }
+
+    async fn with_references(&self, id: Option<u32>, root: Arc<Registered>) -> Answer<Found> {
         let references = self.references(Arc::clone(&root)).await?;
         let schema = |references| Ok(Schema { kind: root.kind()?, text: root.schema.clone(), references });
-        let id = if let Name::Id(SchemaId::Number(id), _) = name { Some(*id) } else { root.id };
-        Ok(references.and_then(schema).map(|schema| (id, schema)))
+        Ok(references.and_then(schema).map(|schema| Found { id, schema, registered: root }))
     }
 
     /// All that `root` refers to, each after its own references. As in Java, the first reference of

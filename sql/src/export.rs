@@ -86,7 +86,7 @@ impl Export {
         destination: Destination,
         declared: Option<Vec<Field>>,
     ) -> anyhow::Result<Export> {
-        let decoding = Decoding::of(&args.decode, args.client.timeout())?;
+        let decoding = Decoding::of(&args.decode, args.client.timeout())?.map(Decoding::for_export);
         let client = args.client.connect().await?;
         let cluster = client.cluster_id().map(|id| id.to_string()).unwrap_or_default();
         let warnings = Warnings::default();

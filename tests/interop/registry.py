@@ -32,6 +32,42 @@ def avro(name, **fields):
     return json.dumps({"type": "record", "name": name, "fields": [{"name": k, "type": v} for k, v in fields.items()]})
 
 
+def logical(plain, name, **more):
+    return {"type": plain, "logicalType": name, **more}
+
+
+_AMOUNT = {"name": "total", "aliases": ["amount"], "type": "int"}
+_CANCELLED = {"name": "cancelled", "type": "boolean", "default": False}
+# The second version renames a field, and adds one.
+EVOLVED = {
+    "AVRO": [avro("O", amount="int"), json.dumps({"type": "record", "name": "O", "fields": [_AMOUNT, _CANCELLED]})],
+    "PROTOBUF": [
+        'syntax = "proto3"; message O { int32 amount = 1; }',
+        'syntax = "proto3"; message O { int32 total = 1; bool cancelled = 2; }',
+    ],
+}
+UUID = "6f1c2a9e-0000-4000-8000-00000000abcd"
+HOURLY = avro(
+    "Hourly",
+    loc=logical("long", "local-timestamp-millis"),
+    tm=logical("int", "time-millis"),
+    d=logical("int", "date"),
+    id=logical("string", "uuid"),
+    b="bytes",
+    n=["int", "double"],
+    f="float",
+    oracle=logical("bytes", "decimal", precision=64, scale=127),
+)
+HOURS = "".join(
+    json.dumps(
+        {"loc": f"2024-03-02T{hour:02}:00", "tm": f"{hour:02}:00", "d": "2024-03-02", "id": UUID, "b": "YWJj"}
+        | {"n": 10.5 if hour else 9, "f": 1234567936, "oracle": hour + 0.25}
+    )
+    + "\n"
+    for hour in range(24)
+).encode()
+
+
 def registration(subject, number, schema, kind="AVRO", version=1, references=()):
     """The record by which a registry adds a version, as a line for `produce --format json`."""
     key = {"keytype": "SCHEMA", "subject": subject, "version": version, "magic": 1}

@@ -17,7 +17,7 @@ from confluent_kafka.schema_registry.json_schema import JSONDeserializer, JSONSe
 from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer, ProtobufSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
 from google.protobuf import json_format
-from registry import avro
+from registry import avro, logical
 
 BY_TOPIC = {"subject.name.strategy": by_topic}
 BIG = 2**63 - 1
@@ -63,9 +63,6 @@ def referring(client, kind, text, name, referred):
 
 
 def of_avro(client, conf):
-    def logical(plain, name, **more):
-        return {"type": plain, "logicalType": name, **more}
-
     text = avro(
         "shop.Order",
         id="long",

@@ -1,5 +1,6 @@
 """SQL and the export with `--decode`."""
 
+import datetime
 import json
 from decimal import Decimal
 
@@ -7,7 +8,7 @@ import duckdb
 import polars
 import psycopg
 from querying import Case, flights, lines
-from registry import FLIGHT_AVRO, FLIGHT_PROTOBUF, avro, registration
+from registry import EVOLVED, FLIGHT_AVRO, FLIGHT_PROTOBUF, HOURLY, HOURS, UUID, avro, registration
 from sql_answers import QUERIES, same
 
 MONEY = {"type": "bytes", "logicalType": "decimal", "precision": 22, "scale": 2}
@@ -67,6 +68,60 @@ class Queries(Decoding):
         self.assertEqual(self.rows("select count(*) from broken", "--decode"), [(2,)])
         printed, said = self.dlog("sql --decode --on-undecodable raw -o csv", "select sum(n) s from broken")
         self.assertTrue(printed == "s\n1\n" and "1 key or value could not be decoded" in said, said)
+
+
+class Types(Decoding):
+    def test_old_records_count_by_the_newest_version(self):
+        for number, (kind, (old, new)) in zip((1, 3), EVOLVED.items(), strict=True):
+            topic = kind.lower()
+            self.register(topic, number, old, kind)
+            self.topic(topic, lines({"amount": 5}), produce=f"--schema {number}")
+            self.register(topic, number + 1, new, kind, 2)
+            self.dlog(f"produce {topic} --schema {topic}-value", stdin=lines({"total": 6}))
+            self.dlog(f"sql export {topic} {topic} --decode")
+            query = "select count(*), sum(total) from {} where not cancelled"
+            for table in topic, f"topic('{topic}', 'total bigint, cancelled boolean')":
+                self.assertEqual(self.rows(query.format(table), "--decode"), [(2, 11)])
+            self.assertEqual(duckdb.sql(query.format(f"'{self.folder}/{topic}/*.parquet'")).fetchall(), [(2, 11)])
+            printed, said = self.dlog("sql --decode -o csv", f"select sum(amount) s from {topic}")
+            self.assertTrue(printed == "s\n5\n" and "all have it as total" in said, said)
+
+    def test_values_compare_by_their_types_or_the_flag_is_named(self):
+        self.register("hours", 11, HOURLY)
+        self.topic("hours", HOURS, produce="--schema 11")
+        counts = {"loc > date '2024-03-02'": 23, "tm >= '9:00'": 15, "tm <= '12:00'": 13, "d = '2024-3-2'": 24}
+        counts |= {"b = 'abc'": 24, "n > '10'": 23, "oracle < '2'": 2, f"id = '{UUID.upper()}'": 24, "f = 1234567936": 24}
+        query = "select " + ", ".join(f"count(*) filter (where {it}) c{at}" for at, it in enumerate(counts)) + " from hours"
+        self.assertEqual(self.rows(query, "--decode --typed"), [tuple(counts.values())])
+        self.assertEqual(self.dlog("sql --decode", query)[1].count("--typed makes it"), 6)
+        self.assertEqual(self.dlog("sql --decode", "select d from hours")[1].count("warning"), 0)
+
+        self.assertIn("--typed", self.dlog("sql export hours texts --decode")[1])
+        self.assertIn("without --typed", self.dlog("sql export hours texts --decode --typed", code=11)[1])
+        self.dlog("sql export hours typed --decode --typed")
+        self.assertIn("with --typed", self.dlog("sql export hours typed --decode", code=11)[1])
+        last, query = datetime.datetime(2024, 3, 2, 23), "select max(loc), max(tm), max(d), max(b), max(f), sum(oracle)"
+        wanted = [(last, last.time(), last.date(), b"abc", 1234567936, Decimal(282))]
+        self.assertEqual(duckdb.sql(f"{query} from '{self.folder}/typed/*.parquet'").fetchall(), wanted)
+        with self.serve("--decode", "--typed").postgres() as postgres:
+            self.assertEqual(postgres.execute(f"{query} from hours", binary=True).fetchall(), wanted)
+
+    def test_a_schema_that_is_no_record_gives_its_type_to_the_key_and_the_value(self):
+        self.register("longs", 21, '"long"')
+        self.register("strings", 22, '"string"')
+        self.topic("longs", lines("9:9", "100:100"), produce="--schema 21 --key-schema 21 --key-separator :")
+        self.topic("strings", lines('"a"'), produce="--schema 22")
+        query = "select max(_key), max(_value), (select _value = 'a' from strings) a from longs"
+        self.assertEqual(self.rows(query, "--decode --decode-key --typed"), [(100, 100, True)])
+        self.assertEqual(self.dlog("sql --decode --decode-key", query)[1].count("--typed makes it"), 3)
+        self.dlog("sql export longs longs --decode --typed")
+        self.assertEqual(duckdb.sql(f"select sum(value) from '{self.folder}/longs/*.parquet'").fetchall(), [(109,)])
+
+    def test_what_the_columns_leave_out_is_named(self):
+        self.register("partial", 31, EVOLVED["PROTOBUF"][0], "PROTOBUF")
+        self.topic("partial", b"\0\0\0\0\x1f\0\x18\x01\n\x03\0" + b"a" * 17)
+        said = self.dlog("sql --decode", "select amount from partial")[1]
+        self.assertTrue("its schema lacks" in said and "Glue" in said, said)
 
 
 class Exports(Decoding):

@@ -13,7 +13,7 @@ from confluent_kafka.schema_registry import SchemaRegistryClient, header_schema_
 from confluent_kafka.schema_registry.avro import AvroSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
 from nodes import DLOG, Nodes, new_certificates, until
-from registry import Registry, avro, registration
+from registry import EVOLVED, HOURLY, HOURS, UUID, Registry, avro, registration
 
 
 def setUpModule():
@@ -76,7 +76,7 @@ class Serializers(unittest.TestCase):
         headers = [{"key": "__value_schema_id", "value": {"base64": base64.b64encode(prefix).decode()}}]
         run("produce header --format json", stdin=json.dumps({"value": "\x06", "headers": headers}))
         run("produce header --format json", stdin=run("consume header --decode -f json")[0])
-        self.assertEqual(run("consume header --decode -f", "%v %S %h\\n")[0].splitlines()[1], "3 1 ")
+        self.assertEqual(run("consume header --decode -f", "%v %S %h\\n")[0].splitlines()[-1], "3 1 ")
 
     def test_keys_have_the_same_bytes(self):
         client = SchemaRegistryClient({"url": REGISTRY.url})
@@ -204,6 +204,26 @@ class Registries(unittest.TestCase):
         run("topic create _other")
         REGISTRY.register("any", '"int"')
         self.assertIn("without _schemas", run("cluster backup saved --topic _other")[1])
+
+
+class Conditions(unittest.TestCase):
+    def test_old_records_meet_them_by_the_newest_version_and_are_printed_as_written(self):
+        for kind, (old, new) in EVOLVED.items():
+            topic = f"evolved.{kind}"
+            run(f"produce {topic} --schema {REGISTRY.register(f'{topic}-O', old, kind)['id']}", stdin='{"amount":5}')
+            REGISTRY.register(f"{topic}-O", new, kind)
+            for source in "topic:_schemas", REGISTRY.url:
+                line = f"consume {topic} --decode --schema-registry {source} --where /total=5 --where /amount=5"
+                self.assertEqual(run(line, "--where", "/cancelled=false"), ('{"amount":5}\n', ""))
+
+    def test_fields_compare_by_their_types(self):
+        run(f"produce hours --schema {REGISTRY.register('hours-value', HOURLY)['id']}", stdin=HOURS)
+        counts = {"/loc>2024-03-02": 23, "/tm>=9:00": 15, "/tm<=12:00": 13, "/d=2024-3-2": 24, "/n>10": 23}
+        for condition, count in (counts | {"/n/int=9": 1, "/oracle<2": 2, f"/id={UUID.upper()}": 24}).items():
+            printed, said = run("consume hours --decode --where", condition)
+            self.assertEqual((len(printed.splitlines()), said), (count, ""), condition)
+        self.assertIn("as text", run("consume hours --decode --where /d>March")[1])
+        self.assertIn("base64", run("consume hours --decode --where /b=abc")[1])
 
 
 class Doubts(unittest.TestCase):

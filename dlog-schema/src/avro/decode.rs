@@ -1,9 +1,9 @@
 //! Writes Avro's data as JSON while reading it.
 
-use super::{Avro, Id, Type, Width};
+use super::{Avro, Field, Id, Type, Width};
 use crate::error::{Error, Result};
 use crate::output::Output;
-use crate::{Decoded, SchemaId, limits, numbers, varint};
+use crate::{Decoded, Forms, SchemaId, limits, numbers, varint};
 use std::collections::BTreeMap;
 
 struct Decoder<'a> {
@@ -12,9 +12,9 @@ struct Decoder<'a> {
     out: Output,
 }
 
-pub fn decode(avro: &Avro, data: &[u8]) -> Result<Decoded> {
-    let mut decoder = Decoder { avro, data, out: Output::for_data(data) };
-    decoder.value(avro.root)?;
+pub fn decode(avro: &Avro, id: Id, data: &[u8], forms: Forms) -> Result<Decoded> {
+    let mut decoder = Decoder { avro, data, out: Output::for_data(data, forms) };
+    decoder.value(id)?;
     if !decoder.data.is_empty() {
         return Err(Error::new("bytes are left over after the data"));
     }
@@ -65,7 +65,7 @@ impl<'a> Decoder<'a> {
     }
 
     fn value(&mut self, id: Id) -> Result<()> {
-        match self.avro.get(id) {
+        match self.avro.get_in(id, self.out.forms) {
             Type::Null => self.out.raw("null"),
             Type::Boolean => match self.fixed()? {
                 [byte @ (0 | 1)] => self.out.scalar(byte == 1),
@@ -74,10 +74,15 @@ impl<'a> Decoder<'a> {
             Type::Integer(width) => self.integer(*width).map(|number| self.out.scalar(number))?,
             Type::Float => self.fixed().map(|bytes| self.out.float(f32::from_le_bytes(bytes)))?,
             Type::Double => self.fixed().map(|bytes| self.out.float(f64::from_le_bytes(bytes)))?,
-            Type::String => self.string().map(|text| self.out.scalar(text))?,
+            Type::String(_) => self.string().map(|text| self.out.scalar(text))?,
             Type::Bytes(size) => self.bytes(*size).map(|bytes| self.out.base64(bytes))?,
             Type::Decimal { size, scale, .. } => {
                 let text = numbers::show_decimal(self.bytes(*size)?, *scale)?;
+                self.out.raw(&text);
+            }
+            Type::VariableDecimal => {
+                let scale = self.integer(Width::Int)? as i32;
+                let text = numbers::show_decimal(self.bytes(None)?, scale)?;
                 self.out.raw(&text);
             }
             Type::Uuid => {
@@ -91,27 +96,37 @@ impl<'a> Decoder<'a> {
                     None => self.out.scalar(units),
                 }
             }
-            Type::Enum(symbols) => self.one_of(symbols, "an enum's symbol").map(|symbol| self.out.scalar(symbol))?,
-            Type::Record(fields) => self.object(fields.iter().map(|field| (field.name.as_str(), field.kind)))?,
+            Type::Enum(symbols, _) => self.one_of(symbols, "an enum's symbol").map(|symbol| self.out.scalar(symbol))?,
+            Type::Record(fields, added) => self.record(fields, added)?,
             Type::Array(item) => self.array(*item)?,
             Type::Map(value) => self.map(*value)?,
-            Type::Union(branches) => {
-                let branch = *self.one_of(branches, "a union's branch")?;
-                match matches!(self.avro.get(branch), Type::Null) || self.avro.optional(branches).is_some() {
-                    true => self.value(branch)?,
-                    false => self.object([(self.avro.name(branch), branch)])?,
-                }
-            }
+            Type::Numbers(branches) => self.union(branches, false)?,
+            Type::Union(branches) => self.union(branches, self.avro.optional(branches).is_none())?,
         }
         Ok(())
     }
 
-    fn object(&mut self, members: impl IntoIterator<Item = (&'a str, Id)>) -> Result<()> {
-        self.out.open(b'{')?;
-        for (name, kind) in members {
-            self.out.member(name)?;
-            self.value(kind)?;
+    fn union(&mut self, branches: &'a [Id], names_branch: bool) -> Result<()> {
+        let branch = *self.one_of(branches, "a union's branch")?;
+        if !names_branch || matches!(self.avro.get(branch), Type::Null) {
+            return self.value(branch);
         }
+        self.out.open(b'{')?;
+        self.out.member(self.avro.name(branch))?;
+        self.value(branch)?;
+        self.out.close(b'}');
+        Ok(())
+    }
+
+    fn record(&mut self, fields: &[Field], added: &[(String, String)]) -> Result<()> {
+        self.out.open(b'{')?;
+        for field in fields {
+            self.out.member(&field.name)?;
+            let from = self.out.bytes.len();
+            self.value(field.kind)?;
+            self.out.repeat_as(field.former.as_deref(), from)?;
+        }
+        self.out.added(added)?;
         self.out.close(b'}');
         Ok(())
     }

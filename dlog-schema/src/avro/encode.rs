@@ -31,6 +31,23 @@ pub fn encode(avro: &Avro, value: &Value, out: &mut Vec<u8>) -> Result<()> {
     Encoder { avro, out, defaults_left: DEFAULTS_MAX }.value(avro.root, value, Place::default())
 }
 
+/// The data of a field's default, if it has a valid one.
+pub(super) fn default_of(avro: &Avro, field: &Field) -> Option<Vec<u8>> {
+    field.default.as_ref()?;
+    let mut out = Vec::new();
+    Encoder { avro, out: &mut out, defaults_left: DEFAULTS_MAX }.default(field, Place::default()).ok()?;
+    Some(out)
+}
+
+/// The typed forms are taken too. The plain ones are never the same kind of JSON.
+fn type_for<'a>(avro: &'a Avro, id: Id, value: &Value) -> &'a Type {
+    match (avro.types[id].typed.as_deref(), value) {
+        (Some(typed @ (Type::Decimal { .. } | Type::VariableDecimal | Type::Numbers(_))), Value::Number(_))
+        | (Some(typed @ (Type::Temporal(..) | Type::Numbers(_))), Value::String(_)) => typed,
+        _ => avro.get(id),
+    }
+}
+
 fn integer(value: &Value, width: Width) -> Result<i64> {
     match width {
         Width::Int => numbers::integer::<i32>(input::number(value)?).map(i64::from),
@@ -66,13 +83,13 @@ impl Encoder<'_> {
     }
 
     fn value(&mut self, id: Id, value: &Value, place: Place) -> Result<()> {
-        match self.avro.get(id) {
+        match type_for(self.avro, id, value) {
             Type::Null => value.as_null().ok_or_else(|| mismatch(value, "null"))?,
             Type::Boolean => self.out.push(input::boolean(value)?.into()),
             Type::Integer(width) => varint::write_zigzag(self.out, integer(value, *width)?),
             Type::Float => self.out.extend(numbers::float::<f32>(input::number(value)?)?.to_le_bytes()),
             Type::Double => self.out.extend(numbers::float::<f64>(input::number(value)?)?.to_le_bytes()),
-            Type::String => self.bytes(input::string(value)?.as_bytes(), None)?,
+            Type::String(_) => self.bytes(input::string(value)?.as_bytes(), None)?,
             Type::Bytes(size) | Type::Decimal { size, .. } if place.in_default => {
                 self.bytes(&bytes_of_default(value)?, *size)?;
             }
@@ -80,11 +97,19 @@ impl Encoder<'_> {
             Type::Bytes(size) => self.bytes(&input::bytes(value)?, *size)?,
             Type::Uuid => self.out.extend(uuid(value)?),
             Type::Decimal { size, precision, scale } => {
-                let mut units = numbers::decimal(input::quoted_number(value)?, *precision, *scale)?;
+                // With a scale above the precision, Connect says nothing of the digits.
+                let digits = if i64::from(*scale) > i64::from(*precision) { u32::MAX } else { *precision };
+                let mut units = numbers::decimal(input::quoted_number(value)?, digits, *scale)?;
                 let sign = if units[0] < 0x80 { 0 } else { 0xff };
                 let padding = size.map_or(0, |size| size.min(limits::DECIMAL_DIGITS_MAX).saturating_sub(units.len()));
                 units.splice(..0, std::iter::repeat_n(sign, padding));
                 self.bytes(&units, *size)?;
+            }
+            Type::VariableDecimal => {
+                let text = input::number(value)?;
+                let scale = numbers::scale_of(text);
+                varint::write_zigzag(self.out, scale.into());
+                self.bytes(&numbers::decimal(text, u32::MAX, scale)?, None)?;
             }
             Type::Temporal(_, width, _) if value.is_number() => varint::write_zigzag(self.out, integer(value, *width)?),
             Type::Temporal(temporal, _, unit) => {
@@ -95,11 +120,11 @@ impl Encoder<'_> {
                 let units = (nanos / unit).try_into().map_err(|_| mismatch(value, "in the range of its type"))?;
                 varint::write_zigzag(self.out, units);
             }
-            Type::Enum(symbols) => {
+            Type::Enum(symbols, _) => {
                 let index = symbols.iter().position(|symbol| value == symbol);
                 self.count(index.ok_or_else(|| mismatch(value, &format!("one of {:.200}", symbols.join(", "))))?);
             }
-            Type::Record(fields) => self.record(fields, value, place.deeper()?)?,
+            Type::Record(fields, _) => self.record(fields, value, place.deeper()?)?,
             Type::Array(item) => self.block(input::array(value)?.iter().enumerate(), |this, (index, value)| {
                 this.value(*item, value, place.deeper()?).map_err(|error| error.within(index))
             })?,
@@ -107,9 +132,23 @@ impl Encoder<'_> {
                 this.bytes(key.as_bytes(), None)?;
                 this.value(*item, value, place.deeper()?).map_err(|error| error.within(key))
             })?,
+            Type::Numbers(branches) => self.number(branches, value, place)?,
             Type::Union(branches) => self.union(branches, value, place)?,
         }
         Ok(())
+    }
+
+    /// Writes an integer in the narrowest branch that holds it, and any other number in the widest.
+    fn number(&mut self, branches: &[Id], value: &Value, place: Place) -> Result<()> {
+        let preferred = match value.as_i64().map(i32::try_from) {
+            Some(Ok(_)) => ["int", "long", "double"],
+            Some(Err(_)) => ["long", "double", "float"],
+            None => ["double", "float", "long"],
+        };
+        let index = preferred.into_iter().find_map(|name| branches.iter().position(|it| self.avro.name(*it) == name));
+        let index = index.expect("it has two of the four types of numbers");
+        self.count(index);
+        self.value(branches[index], value, place)
     }
 
     fn block<T>(

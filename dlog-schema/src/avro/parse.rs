@@ -1,10 +1,9 @@
 //! Compiles the JSON of an Avro schema. It refuses only what leaves the data's layout open, since
 //! registries hold schemas with invalid names and defaults, and their records must stay readable.
 
-use super::{Avro, Field, Id, Type, Width};
+use super::{Avro, Entry, Field, Id, Type, Width, logical};
 use crate::error::{Error, Result};
-use crate::times::{DAY, Temporal};
-use crate::{Schema, limits, nesting};
+use crate::{FieldType, Schema, limits, nesting, short_name};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,11 +16,11 @@ const PRIMITIVES: [(&str, Type); 8] = [
     ("float", Type::Float),
     ("double", Type::Double),
     ("bytes", Type::Bytes(None)),
-    ("string", Type::String),
+    ("string", Type::String(FieldType::Text)),
 ];
 
 struct Parser {
-    types: Vec<(String, Type)>,
+    types: Vec<Entry>,
     /// By full name.
     named: BTreeMap<String, Id>,
     conflict: Option<String>,
@@ -29,7 +28,7 @@ struct Parser {
 
 impl Avro {
     pub fn parse(schema: &Schema) -> Result<Avro> {
-        let types = Vec::from_iter(PRIMITIVES.map(|(name, kind)| (name.to_owned(), kind)));
+        let types = Vec::from_iter(PRIMITIVES.map(|(name, kind)| Entry::new(name, kind)));
         let mut parser = Parser { types, named: BTreeMap::new(), conflict: None };
         let mut root = 0;
         for text in schema.references.iter().map(|(_, text)| text).chain([&schema.text]) {
@@ -51,6 +50,10 @@ fn list<'a>(json: &'a Value, key: &str) -> Result<&'a Vec<Value>> {
     json[key].as_array().ok_or_else(|| invalid(format!("{} has no list of {key}", json["name"])))
 }
 
+fn aliases(json: &Value) -> Vec<String> {
+    json["aliases"].as_array().into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect()
+}
+
 fn full_name(name: &str, namespace: &str) -> String {
     match name.contains('.') || namespace.is_empty() {
         true => name.trim_start_matches('.').to_owned(),
@@ -60,7 +63,7 @@ fn full_name(name: &str, namespace: &str) -> String {
 
 impl Parser {
     fn add(&mut self, name: &str, kind: Type) -> Id {
-        self.types.push((name.to_owned(), kind));
+        self.types.push(Entry::new(name, kind));
         self.types.len() - 1
     }
 
@@ -73,16 +76,32 @@ impl Parser {
             (_, Some("map")) => self.parse(&json["values"], namespace).map(|id| self.add("map", Type::Map(id))),
             (_, Some(name)) => {
                 let plain = self.find(name, namespace)?;
-                let logical = logical(json, &self.types[plain].1).filter(|_| plain < PRIMITIVES.len());
-                Ok(logical.map_or(plain, |kind| self.add(name, kind)))
+                if plain >= PRIMITIVES.len() {
+                    return Ok(plain);
+                }
+                let id = self.add(name, self.types[plain].plain.clone());
+                self.interpret(id, json);
+                Ok(id)
             }
             (Value::Object(_), None) => self.parse(&json["type"], namespace),
             _ => Err(invalid("a type is missing, or is no name, object or list")),
         }
     }
 
+    /// Gives a new type the meaning that its attributes or its name say.
+    fn interpret(&mut self, id: Id, json: &Value) {
+        let Entry { name, plain, .. } = &self.types[id];
+        if let Some(logical) = logical::of_avro(json, plain) {
+            self.types[id].plain = logical;
+        } else if short_name(name) == "VariableScaleDecimal" && self.outline(id) == ["scale", "int", "value", "bytes"] {
+            self.types[id].typed = Some(Box::new(Type::VariableDecimal));
+        } else {
+            self.types[id].typed = logical::of_connect(json, plain).map(Box::new);
+        }
+    }
+
     fn find(&self, name: &str, namespace: &str) -> Result<Id> {
-        let primitive = self.types[..PRIMITIVES.len()].iter().position(|(known, _)| known == name);
+        let primitive = self.types[..PRIMITIVES.len()].iter().position(|known| known.name == name);
         let named = || self.named.get(&full_name(name, namespace)).or_else(|| self.named.get(name)).copied();
         primitive.or_else(named).ok_or_else(|| invalid(format!("there is no type {name}")))
     }
@@ -90,46 +109,62 @@ impl Parser {
     fn union(&mut self, branches: &[Value], namespace: &str) -> Result<Id> {
         let branches = branches.iter().map(|branch| self.parse(branch, namespace)).collect::<Result<Vec<_>>>()?;
         let mut names = BTreeSet::new();
-        for (name, kind) in branches.iter().map(|branch| &self.types[*branch]) {
-            if matches!(kind, Type::Union(_)) {
-                return Err(invalid("a union has a union as a branch"));
+        let (mut numbers, mut others) = (0, 0);
+        for Entry { name, plain, typed, .. } in branches.iter().map(|branch| &self.types[*branch]) {
+            match plain {
+                Type::Union(_) => return Err(invalid("a union has a union as a branch")),
+                Type::Null => {}
+                Type::Integer(_) | Type::Float | Type::Double if typed.is_none() => numbers += 1,
+                _ => others += 1,
             }
             if !names.insert(name) {
                 return Err(invalid(format!("a union has {name} twice")));
             }
         }
-        Ok(self.add("union", Type::Union(branches)))
+        let id = self.add("union", Type::Union(branches.clone()));
+        if numbers > 1 && others == 0 {
+            self.types[id].typed = Some(Box::new(Type::Numbers(branches)));
+        }
+        Ok(id)
     }
 
     fn define(&mut self, json: &Value, namespace: &str) -> Result<Id> {
         let name = full_name(name_of(json)?, json["namespace"].as_str().unwrap_or(namespace));
         limits::check_name(name.len())?;
         // A record's fields may refer to it.
-        let id = self.add(&name, Type::Record(Vec::new()));
+        let id = self.add(&name, Type::Record(Vec::new(), Vec::new()));
         let earlier = self.named.insert(name.clone(), id);
-        self.types[id].1 = match json["type"].as_str() {
+        self.types[id].aliases = aliases(json);
+        self.types[id].plain = match json["type"].as_str() {
             Some("enum") => {
                 let symbols = list(json, "symbols")?.iter().map(|symbol| symbol.as_str().map(str::to_owned));
-                Type::Enum(symbols.collect::<Option<_>>().ok_or_else(|| invalid("a symbol is no string"))?)
+                let symbols = symbols.collect::<Option<_>>().ok_or_else(|| invalid("a symbol is no string"))?;
+                Type::Enum(symbols, json["default"].as_str().map(str::to_owned))
             }
             Some("fixed") => {
                 let size = json["size"].as_u64().and_then(|size| usize::try_from(size).ok());
-                let plain = Type::Bytes(Some(size.ok_or_else(|| invalid(format!("{name} has no size")))?));
-                logical(json, &plain).unwrap_or(plain)
+                Type::Bytes(Some(size.ok_or_else(|| invalid(format!("{name} has no size")))?))
             }
-            _ => Type::Record(self.fields(json, name.rsplit_once('.').map_or("", |(namespace, _)| namespace))?),
+            _ => Type::Record(
+                self.fields(json, name.rsplit_once('.').map_or("", |(namespace, _)| namespace))?,
+                Vec::new(),
+            ),
         };
+        self.interpret(id, json);
         if earlier.is_some_and(|earlier| self.outline(earlier) != self.outline(id)) {
-            self.conflict = Some(name);
+            self.conflict =
+                Some(format!("a schema defines {name} twice; dlog takes the later one, but other readers may not"));
         }
         Ok(id)
     }
 
     /// The symbols of an enum, or the names of a record's fields and of their types.
     fn outline(&self, id: Id) -> Vec<&str> {
-        match &self.types[id].1 {
-            Type::Enum(symbols) => symbols.iter().map(String::as_str).collect(),
-            Type::Record(fields) => fields.iter().flat_map(|it| [it.name.as_str(), &self.types[it.kind].0]).collect(),
+        match &self.types[id].plain {
+            Type::Enum(symbols, _) => symbols.iter().map(String::as_str).collect(),
+            Type::Record(fields, _) => {
+                fields.iter().flat_map(|it| [it.name.as_str(), &self.types[it.kind].name]).collect()
+            }
             _ => Vec::new(),
         }
     }
@@ -143,38 +178,14 @@ impl Parser {
                 return Err(invalid(format!("a record has the field {name} twice")));
             }
             let kind = self.parse(&field["type"], namespace)?;
-            fields.push(Field { name: name.to_owned(), kind, default: field.get("default").map(Value::to_string) });
+            fields.push(Field {
+                name: name.to_owned(),
+                aliases: aliases(field),
+                former: None,
+                kind,
+                default: field.get("default").map(Value::to_string),
+            });
         }
         Ok(fields)
-    }
-}
-
-/// The logical type of `plain`. As the specification demands, an unknown or invalid one is ignored.
-fn logical(json: &Value, plain: &Type) -> Option<Type> {
-    let name = json["logicalType"].as_str()?;
-    match (name, plain) {
-        ("decimal", Type::Bytes(size)) => {
-            let number = |value: &Value| u32::try_from(value.as_u64()?).ok();
-            let precision = number(&json["precision"])?;
-            let scale = json.get("scale").map_or(Some(0), number)?;
-            (precision > 0 && scale <= precision).then_some(Type::Decimal { size: *size, precision, scale })
-        }
-        ("uuid", Type::Bytes(Some(16))) => Some(Type::Uuid),
-        (_, Type::Integer(width)) => {
-            let (temporal, unit) = match (name, width) {
-                ("date", Width::Int) => (Temporal::Date, DAY),
-                ("time-millis", Width::Int) => (Temporal::TimeOfDay, 1_000_000),
-                ("time-micros", Width::Long) => (Temporal::TimeOfDay, 1_000),
-                ("timestamp-millis", Width::Long) => (Temporal::Utc, 1_000_000),
-                ("timestamp-micros", Width::Long) => (Temporal::Utc, 1_000),
-                ("timestamp-nanos", Width::Long) => (Temporal::Utc, 1),
-                ("local-timestamp-millis", Width::Long) => (Temporal::Local, 1_000_000),
-                ("local-timestamp-micros", Width::Long) => (Temporal::Local, 1_000),
-                ("local-timestamp-nanos", Width::Long) => (Temporal::Local, 1),
-                _ => return None,
-            };
-            Some(Type::Temporal(temporal, *width, unit))
-        }
-        _ => None,
     }
 }

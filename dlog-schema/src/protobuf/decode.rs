@@ -4,10 +4,11 @@
 use super::forms::{self, Form};
 use super::wire::{self, Item, Scalar};
 use super::{Field, Id, Kind, Message, Protobuf};
-use crate::Decoded;
 use crate::error::Result;
 use crate::output::Output;
 use crate::times::{SECOND, Temporal};
+use crate::{Decoded, Forms, numbers};
+use jiff::civil::{Date, Time};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -33,8 +34,8 @@ enum Key<'a> {
     Text(&'a str),
 }
 
-pub fn decode(file: &Protobuf, id: Id, data: &[u8]) -> Result<Decoded> {
-    let mut decoder = Decoder { file, data, items: Vec::with_capacity(32), out: Output::for_data(data) };
+pub fn decode(file: &Protobuf, id: Id, data: &[u8], forms: Forms) -> Result<Decoded> {
+    let mut decoder = Decoder { file, data, items: Vec::with_capacity(32), out: Output::for_data(data, forms) };
     decoder.items.push(Item::whole(data)?);
     decoder.message(&file.messages[id], 0..1)?;
     decoder.out.finish(Some(file.messages[id].name.to_string()))
@@ -79,6 +80,10 @@ impl<'a> Decoder<'a> {
                 this.out.scalar(text);
                 return Ok(());
             }
+            if let Some(number) = this.as_number(message, &all) {
+                this.out.raw(&number);
+                return Ok(());
+            }
             match message.form {
                 Form::Wrapper => this.field(&message.fields[0], all)?,
                 Form::Value if all.is_empty() => this.out.raw("null"),
@@ -97,7 +102,17 @@ impl<'a> Decoder<'a> {
     fn as_string(&self, message: &Message, all: &Items) -> Option<String> {
         let number = |index| if let Ok(Scalar::Signed(it)) = self.get(message, all, index) { Some(it) } else { None };
         let nanos = |index| number(index).map(i128::from).filter(|nanos| (0..SECOND).contains(nanos));
-        match message.form {
+        let small = |index| i8::try_from(number(index)?).ok();
+        match message.form.shown_in(self.out.forms) {
+            // The year 0 stands for a date without one.
+            Form::Date => {
+                let year = i16::try_from(number(0)?).ok().filter(|year| *year > 0)?;
+                Some(Date::new(year, small(1)?, small(2)?).ok()?.to_string())
+            }
+            Form::TimeOfDay => {
+                let time = Time::new(small(0)?, small(1)?, small(2)?, nanos(3)? as i32).ok()?;
+                Temporal::TimeOfDay.show(time.duration_since(Time::MIN).as_nanos())
+            }
             Form::Timestamp => Temporal::Utc.show(i128::from(number(0)?) * SECOND + nanos(1)?),
             Form::Duration => {
                 let seconds = number(0).filter(|seconds| seconds.unsigned_abs() <= DURATION_SECONDS_MAX)?;
@@ -113,6 +128,21 @@ impl<'a> Decoder<'a> {
         }
     }
 
+    fn as_number(&self, message: &Message, all: &Items) -> Option<String> {
+        let get = |index| self.get(message, all, index).ok();
+        match message.form.shown_in(self.out.forms) {
+            Form::Decimal { units, scale } => {
+                let (Scalar::Bytes(units), Scalar::Signed(scale)) = (get(units)?, get(scale)?) else { return None };
+                numbers::show_decimal(units, scale as i32).ok()
+            }
+            Form::DecimalText => {
+                let Scalar::Text(text) = get(0)? else { return None };
+                text.parse::<serde_json::Number>().ok().map(|number| number.to_string())
+            }
+            _ => None,
+        }
+    }
+
     fn any(&mut self, any: &Message, all: Items) -> Result<()> {
         let url = if let Scalar::Text(url) = self.get(any, &all, 0)? { url } else { "" };
         let Some(packed) = self.file.packed(url).map(|id| &self.file.messages[id]) else {
@@ -121,7 +151,7 @@ impl<'a> Decoder<'a> {
         let content = self.of_field(&all, 1).next_back().map_or(0..0, |last| last..last + 1);
         self.out.member("@type")?;
         self.out.scalar(url);
-        if packed.form == Form::Plain {
+        if packed.form.shown_in(Forms::default()) == Form::Plain {
             return self.within(packed, content, |this, all| this.members(packed, all));
         }
         self.out.member("value")?;
@@ -133,11 +163,13 @@ impl<'a> Decoder<'a> {
             let count = self.items[rest.clone()].iter().take_while(|item| item.field == index).count();
             if count > 0 || !field.has_presence {
                 self.out.member(&field.name)?;
+                let from = self.out.bytes.len();
                 self.field(field, rest.start..rest.start + count)?;
+                self.out.repeat_as(field.former.as_deref(), from)?;
             }
             rest.start += count;
         }
-        Ok(())
+        self.out.added(&message.added)
     }
 
     fn field(&mut self, field: &Field, own: Items) -> Result<()> {

@@ -2,11 +2,13 @@
 //! partition.
 
 use super::forms::{self, Form};
-use super::{Enum, Field, Id, Kind, Message, Protobuf};
+use super::{Digits, Enum, Field, Id, Kind, Message, Protobuf};
 use crate::error::{Error, Result};
 use crate::input::{self, mismatch};
-use crate::times::{SECOND, Temporal};
-use crate::{limits, numbers, varint};
+use crate::times::{self, SECOND, Temporal};
+use crate::{Forms, limits, numbers, varint};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use num_bigint::BigInt;
 use prost::Message as _;
 use prost::encoding::WireType;
 use prost_types::field_descriptor_proto::Type;
@@ -50,6 +52,23 @@ impl Protobuf {
                 let (seconds, nanos) = (nanos.div_euclid(SECOND) as i64, nanos.rem_euclid(SECOND) as i32);
                 out.extend(prost_types::Timestamp { seconds, nanos }.encode_to_vec());
             }
+            (Form::Date, _) => {
+                let at = times::civil(Temporal::Date.read(value)?)
+                    .ok_or_else(|| mismatch(value, "in the range of a date"))?;
+                self.in_order(message, [at.year(), at.month().into(), at.day().into()], out)?;
+            }
+            (Form::TimeOfDay, _) => {
+                let at = times::civil(Temporal::TimeOfDay.read(value)?).expect("it is on the first day");
+                self.in_order(
+                    message,
+                    [at.hour().into(), at.minute().into(), at.second().into(), at.subsec_nanosecond()],
+                    out,
+                )?;
+            }
+            (Form::Decimal { .. }, _) => self.decimal(message, value, None, out)?,
+            (Form::DecimalText, _) => {
+                self.in_order(message, [value.as_number().ok_or_else(|| mismatch(value, "a number"))?.as_str()], out)?;
+            }
             (Form::Duration, _) => {
                 let duration = value.as_str().and_then(|text| text.parse::<prost_types::Duration>().ok());
                 out.extend(duration.ok_or_else(|| mismatch(value, "a duration like \"1.5s\""))?.encode_to_vec());
@@ -62,13 +81,38 @@ impl Protobuf {
         Ok(())
     }
 
+    /// Writes the fields of a message from values in their order.
+    fn in_order(
+        &self,
+        message: &Message,
+        values: impl IntoIterator<Item: Into<Value>>,
+        out: &mut Vec<u8>,
+    ) -> Result<()> {
+        message.fields.iter().zip(values).try_for_each(|(field, value)| self.field(field, &value.into(), 0, out))
+    }
+
+    /// Connect's readers need a decimal in the scale of its field.
+    fn decimal(&self, message: &Message, value: &Value, digits: Option<Digits>, out: &mut Vec<u8>) -> Result<()> {
+        let text = input::quoted_number(value)?;
+        let scale = digits.map_or_else(|| numbers::scale_of(text), |digits| digits.scale);
+        let precision = digits.map(|it| it.precision).filter(|precision| i64::from(*precision) >= i64::from(scale));
+        let units = numbers::decimal(text, precision.unwrap_or(u32::MAX), scale)?;
+        let count = BigInt::from_signed_bytes_be(&units).magnitude().to_string().len();
+        let values = message.fields.iter().map(|field| match field.kind {
+            Kind::Scalar(Type::Bytes) => Value::from(BASE64_STANDARD.encode(&units)),
+            Kind::Scalar(Type::Uint32) => count.into(),
+            _ => scale.into(),
+        });
+        self.in_order(message, values, out)
+    }
+
     fn any(&self, object: &Map<String, Value>, level: usize, out: &mut Vec<u8>) -> Result<()> {
         let mut rest = object.clone();
         let url = rest.remove("@type").unwrap_or_default();
         let named = url.as_str().and_then(|url| Some((url.to_owned(), self.packed(url)?)));
         let (type_url, packed) = named.ok_or_else(|| mismatch(&url, "a message of the schema").within("@type"))?;
         let mut value = Vec::new();
-        if self.messages[packed].form == Form::Plain {
+        if self.messages[packed].form.shown_in(Forms::default()) == Form::Plain {
             self.members(&self.messages[packed], &rest, level, &mut value)?;
         } else if let Some(unknown) = rest.keys().find(|name| *name != "value") {
             return Err(Error::unknown_field(unknown));
@@ -176,6 +220,9 @@ impl Protobuf {
             Kind::Message(id) if field.is_group => {
                 self.encode(id, value, level, out)?;
                 tag(field.number, WireType::EndGroup, out);
+            }
+            Kind::Message(id) if matches!(self.messages[id].form, Form::Decimal { .. }) && !value.is_object() => {
+                with_length(out, |out| self.decimal(&self.messages[id], value, field.digits, out))?;
             }
             Kind::Message(id) => with_length(out, |out| self.encode(id, value, level, out))?,
         }

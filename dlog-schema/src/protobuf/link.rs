@@ -3,7 +3,7 @@
 
 use super::files::{File, Files, Origin};
 use super::forms::Form;
-use super::{Enum, Field, Id, Kind, Message, Protobuf};
+use super::{Digits, Enum, Field, Id, Kind, Message, Protobuf};
 use crate::error::{Error, Result};
 use crate::limits;
 use prost_types::field_descriptor_proto::{Label, Type};
@@ -71,6 +71,16 @@ fn option<'a>(options: &'a [UninterpretedOption], name: &str) -> Option<&'a Unin
 
 fn switch(options: &[UninterpretedOption], name: &str) -> Option<bool> {
     option(options, name)?.identifier_value().parse().ok()
+}
+
+/// Reads `(confluent.field_meta) = { params: [{ key: "scale", value: "2" }, …] }`.
+fn digits(options: &[UninterpretedOption]) -> Option<Digits> {
+    let text = option(options, "confluent.field_meta")?.aggregate_value();
+    let number = |key: &str| {
+        let mut pairs = text.split(['{', '}']).map(|pair| pair.split(['"', '\'']).skip(1).step_by(2));
+        pairs.find(|strings| strings.clone().any(|it| it == key))?.find_map(|it| it.parse::<i32>().ok())
+    };
+    Some(Digits { precision: number("precision").map_or(u32::MAX, i32::unsigned_abs), scale: number("scale")? })
 }
 
 impl<'a> Linker<'a> {
@@ -163,6 +173,8 @@ impl<'a> Linker<'a> {
         Ok(Field {
             name: proto.name().to_owned(),
             json_name: proto.json_name.clone(),
+            former: None,
+            digits: proto.options.as_ref().and_then(|options| digits(&options.uninterpreted_option)),
             number: proto.number() as u32,
             kind,
             // An `optional` has a oneof to itself.
@@ -216,6 +228,9 @@ fn finish(message: &mut Message) -> Result<()> {
             return Err(Error::new(format!("the field {name} of {} has an invalid number or oneof", message.name)));
         }
         last = *number;
+    }
+    if message.form == Form::Plain {
+        message.form = Form::of_other(&message.name, &message.fields);
     }
     // Any other entry is an ordinary repeated message, as in a map of Kafka Connect with other keys.
     let is_key = |kind| matches!(kind, Kind::Scalar(it) if !matches!(it, Type::Float | Type::Double | Type::Bytes));

@@ -7,10 +7,10 @@ use super::decode::decode;
 use super::{Id, Message, Protobuf};
 use crate::error::{Error, Result};
 use crate::limits::PROTO_LEVELS_MAX;
-use crate::{Decoded, Frame, varint};
+use crate::{Decoded, Forms, Frame, varint};
 
 impl Protobuf {
-    pub fn decode(&self, frame: &Frame<'_>) -> Result<Decoded> {
+    pub fn decode(&self, frame: &Frame<'_>, forms: Forms) -> Result<Decoded> {
         let mut data = frame.data;
         let path = match frame.in_header {
             Some([]) => vec![0],
@@ -28,9 +28,9 @@ impl Protobuf {
             if id == first {
                 return None;
             }
-            decode(self, id, data).ok().filter(|decoded| decoded.is_complete)
+            decode(self, id, data, forms).ok().filter(|decoded| decoded.is_complete)
         };
-        match decode(self, first, data) {
+        match decode(self, first, data, forms) {
             Ok(decoded) if decoded.is_complete => {
                 let also_fits = of_descriptor.and_then(other_that_fits).and_then(|other| other.message);
                 Ok(Decoded { also_fits, ..decoded })

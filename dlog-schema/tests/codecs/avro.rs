@@ -143,8 +143,8 @@ fn a_schema_may_be_as_deep_as_its_data() {
 #[test]
 fn a_type_with_two_definitions_is_named() {
     let status = |symbols: &str| format!(r#"{{"type":"enum","name":"S","symbols":[{symbols}]}}"#);
-    for (second, conflict) in [(r#""A""#, None), (r#""B","A""#, Some("S"))] {
+    for (second, conflict) in [(r#""A""#, false), (r#""B","A""#, true)] {
         let codec = compile(Kind::Avro, r#""S""#, &[("a", &status(r#""A""#)), ("b", &status(second))]);
-        assert_eq!(codec.expect("valid").conflict(), conflict);
+        assert_eq!(codec.expect("valid").conflict().is_some_and(|text| text.contains("S twice")), conflict);
     }
 }

@@ -2,10 +2,11 @@
 //! the bytes in `tests/interop/test_schemas.py`.
 
 mod avro;
+mod evolution;
 mod json;
 mod protobuf;
 
-use dlog_schema::{Codec, Frame, Kind, Schema};
+use dlog_schema::{Codec, Forms, Frame, Kind, Schema};
 
 fn compile(kind: Kind, text: &str, references: &[(&str, &str)]) -> Result<Codec, String> {
     let references = references.iter().map(|(name, text)| ((*name).to_owned(), (*text).to_owned())).collect();
@@ -20,8 +21,12 @@ fn encode(codec: &Codec, json: &str) -> Result<Vec<u8>, String> {
 }
 
 fn decode(codec: &Codec, data: &[u8]) -> Result<String, String> {
+    decode_in(codec, data, Forms::default())
+}
+
+fn decode_in(codec: &Codec, data: &[u8], forms: Forms) -> Result<String, String> {
     let framed = [b"\0\0\0\0\x07", data].concat();
-    let decoded = codec.decode(&Frame::of(&framed, None).expect("framed")).map_err(|error| error.to_string())?;
+    let decoded = codec.decode(&Frame::of(&framed, None).expect("framed"), forms).map_err(|error| error.to_string())?;
     Ok(String::from_utf8(decoded.json).expect("text"))
 }
 

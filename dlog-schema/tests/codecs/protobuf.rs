@@ -1,7 +1,7 @@
 //! Protobuf.
 
 use super::{assert_refused, compile, decode, encode, round_trip};
-use dlog_schema::{Codec, Frame, Kind};
+use dlog_schema::{Codec, Forms, Frame, Kind};
 
 fn of_fields(fields: &str) -> Codec {
     let imports = ["any", "duration", "field_mask", "struct", "timestamp", "wrappers"];
@@ -114,7 +114,9 @@ fn deep_schemas_and_data_are_refused() {
 #[test]
 fn of_two_messages_that_fit_javas_is_read_and_the_other_is_named() {
     let codec = of_fields("map<string, string> m = 1; message Paid { int64 p = 1; } message Refunded { int64 r = 1; }");
-    let decoded = codec.decode(&Frame::of(b"\0\0\0\0\x07\x04\0\x02\x08\x05", None).expect("framed")).expect("it fits");
+    let decoded = codec
+        .decode(&Frame::of(b"\0\0\0\0\x07\x04\0\x02\x08\x05", None).expect("framed"), Forms::default())
+        .expect("it fits");
     assert_eq!((&decoded.json[..], decoded.also_fits.as_deref()), (&br#"{"r":5}"#[..], Some("M.Paid")));
 }
 

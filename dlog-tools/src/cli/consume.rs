@@ -1,5 +1,6 @@
 //! `dlog consume`: prints records, up to the end that the topic had at the start, or continuously.
 
+mod conditions;
 mod decode;
 pub mod decrypt;
 mod printer;
@@ -239,7 +240,7 @@ pub fn run(args: ConsumeArgs) -> anyhow::Result<Exit> {
         printer::warn(&mut consumer);
         let patience = (!args.follow).then(|| args.client.timeout());
         let schemas = registry.map(|config| schema::open(&Registry::new(config), &client, patience));
-        let mut decoder = schemas.zip(filter).map(|(schemas, filter)| Decoder::new(&args.decode, schemas, filter));
+        let mut decoder = schemas.zip(filter).map(|(schemas, filter)| Decoder::new(&args.decode, schemas, &filter));
         let mut printer = Printer::new(format, selection, std::io::stdout(), args.count.unwrap_or(u64::MAX));
         printer.hints_at_decoding = !args.decode.decode && !args.no_values && !has_doubted;
         let result = printer.print_all(&mut consumer, decoder.as_mut(), &stop).await;

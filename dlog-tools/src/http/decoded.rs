@@ -115,7 +115,7 @@ async fn schemas(call: &Call, records: &[Stored]) -> Result<child::Texts, Proble
         let found = match registry.schema(&Name::in_topic(call.name(), part, id)).await {
             // Other bytes begin with a zero too, so a cluster without a registry isn't at fault.
             Err(RegistryError { cause: Cause::MissingTopic, message }) => Err(message.replace("\nnext:", ";")),
-            answer => answer?,
+            answer => answer?.map(|found| (found.id, found.schema)),
         };
         bytes += found.as_ref().map_or(0, |(_, schema)| schema.bytes());
         if bytes > BYTES_MAX {

@@ -144,6 +144,10 @@ pub struct DecodeArgs {
     /// Do the same with keys
     #[arg(long)]
     pub decode_key: bool,
+    /// Decode to real types: the decimals of Connect and Debezium become numbers, and SQL gets
+    /// columns of dates, times and bytes instead of text
+    #[arg(long, requires = "decoding")]
+    pub typed: bool,
     /// What to do with a record that can't be decoded: fail, or warn and pass it on unchanged
     #[arg(long, value_enum, default_value_t, value_name = "fail|raw", hide_possible_values = true)]
     #[arg(requires = "decoding")]

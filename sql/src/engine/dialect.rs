@@ -35,6 +35,7 @@ use datafusion::logical_expr::planner::{
 };
 use datafusion::logical_expr::{Expr, ExprSchemable, GetFieldAccess, cast, lit};
 use datafusion::sql::sqlparser::ast::{self, TimezoneInfo};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The functions that [`Dialect`] plans, and DataFusion lacks.
@@ -50,6 +51,8 @@ pub struct Dialect {
     pub now: i64,
     /// Whether the statement compares or sorts anything.
     pub is_ordering: bool,
+    /// The columns of text that a schema declares as UUIDs.
+    pub uuids: BTreeSet<String>,
     pub warnings: Warnings,
 }
 

@@ -27,6 +27,8 @@ use std::sync::{Arc, Mutex, Weak};
 
 /// A statement without these words has no use for the order of a text.
 const ORDERING: [&str; 10] = ["<", ">", "<=", ">=", "between", "order", "min", "max", "greatest", "least"];
+/// With these it compares values, or computes with them, in other ways.
+const COMPARING: [&str; 10] = ["=", "<>", "!=", "in", "like", "using", "when", "distinct", "sum", "avg"];
 
 pub struct Planner {
     session: Session,
@@ -156,6 +158,11 @@ impl Planner {
                 table => _ = self.context.register_table(name, table?)?,
             }
         }
+        let is_comparing = self.words.has_any(&ORDERING) || self.words.has_any(&COMPARING);
+        for (topic, sample) in &self.query.samples {
+            let is_used = |name: &str| self.words.has_name(name) || self.words.has_any(&[&name.to_lowercase()]);
+            sample.caveats.warn(topic, &self.snapshots.warnings, is_used, is_comparing);
+        }
         Ok(())
     }
 
@@ -170,6 +177,7 @@ impl Planner {
         let dialect = Arc::new(Dialect {
             zone: self.session.settings.zone.clone(),
             now: chrono::Utc::now().timestamp_micros(),
+            uuids: self.query.samples.values().flat_map(|sample| sample.caveats.uuids.clone()).collect(),
             is_ordering: self.words.has_any(&ORDERING),
             warnings: self.snapshots.warnings.clone(),
         });

@@ -12,9 +12,9 @@ use serde::{Deserialize, Serialize};
 const NAME: &str = "_export.json";
 
 /// Version 0.4 would go on with an export without decoding, so one that decodes has a version that
-/// it refuses.
-fn version(decodes: bool) -> u32 {
-    if decodes { 2 } else { 1 }
+/// it refuses. The same holds for 0.5 and `--typed`.
+fn version(decodes: bool, is_typed: bool) -> u32 {
+    1 + u32::from(decodes) + u32::from(is_typed)
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -22,6 +22,8 @@ pub struct Manifest {
     version: u32,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     decode: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    typed: bool,
     cluster: String,
     topic: String,
     topic_id: u64,
@@ -43,6 +45,7 @@ pub async fn settle(
     declared: Option<Vec<Field>>,
 ) -> anyhow::Result<Manifest> {
     let decodes = topic.decoder().is_some_and(|decoder| decoder.decodes(Part::Value));
+    let typed = decodes && topic.decoder().is_some_and(|decoder| decoder.forms().is_typed);
     let mut is_new = false;
     let bytes = match store.get(NAME, None).await {
         Err(StoreError::NotFound(_)) if has_files => {
@@ -55,7 +58,8 @@ pub async fn settle(
                 None => sampled(topic, Sample::take(topic, &offsets).await?),
             };
             let own = Manifest {
-                version: version(decodes),
+                version: version(decodes, typed),
+                typed,
                 decode: decodes,
                 cluster: cluster.clone(),
                 topic: topic.name.clone(),
@@ -79,6 +83,9 @@ pub async fn settle(
         () if found.decode != decodes => {
             format!("its files were written {} --decode", if found.decode { "with" } else { "without" })
         }
+        () if found.typed != typed => {
+            format!("its files were written {} --typed", if found.typed { "with" } else { "without" })
+        }
         () if store.create(NAME, bytes).await? => {
             "the store creates an object twice, so records could be repeated".to_owned()
         }
@@ -87,7 +94,9 @@ pub async fn settle(
 }
 
 fn decode(name: &str, bytes: &[u8]) -> anyhow::Result<Manifest> {
-    let found = serde_json::from_slice(bytes).ok().filter(|found: &Manifest| found.version == version(found.decode));
+    let found = serde_json::from_slice(bytes)
+        .ok()
+        .filter(|found: &Manifest| found.version == version(found.decode, found.typed));
     found.ok_or_else(|| refusal(&format!("its {name} is damaged, or from a later version of dlog")))
 }
 
@@ -125,6 +134,8 @@ async fn with_added_columns(
 
 fn sampled(topic: &Topic, sample: Sample) -> Vec<Field> {
     sample.warn(topic);
+    let is_column = |name: &str| sample.fields.iter().any(|field| field.name == name);
+    sample.caveats.warn(&topic.name, &topic.warnings, is_column, true);
     if sample.fields.is_empty() {
         topic.warnings.add(format!(
             "{} has no JSON fields now, so all values stay in _value; --columns adds fields to later files",

@@ -5,8 +5,8 @@ use super::json;
 use super::numbers::Exact;
 use super::times::Zone;
 use datafusion::arrow::array::{
-    ArrayRef, BooleanBuilder, Date32Builder, Decimal128Builder, Float64Builder, Int64Builder, StringBuilder,
-    TimestampMicrosecondBuilder,
+    ArrayRef, BinaryBuilder, BooleanBuilder, Date32Builder, Decimal128Builder, Float64Builder, Int64Builder,
+    StringBuilder, Time64MicrosecondBuilder, TimestampMicrosecondBuilder,
 };
 use std::sync::Arc;
 
@@ -19,7 +19,9 @@ pub enum Builder {
     Date(Date32Builder),
     /// With the zone of times that name none.
     Time(TimestampMicrosecondBuilder, Zone),
+    TimeOfDay(Time64MicrosecondBuilder),
     Text(StringBuilder),
+    Bytes(BinaryBuilder),
 }
 
 impl Builder {
@@ -36,6 +38,8 @@ impl Builder {
                 let times = TimestampMicrosecondBuilder::with_capacity(rows).with_data_type(kind.arrow());
                 Builder::Time(times, Zone::default())
             }
+            Type::Time => Builder::TimeOfDay(Time64MicrosecondBuilder::with_capacity(rows)),
+            Type::Bytea => Builder::Bytes(BinaryBuilder::with_capacity(rows, rows)),
             Type::Text => Builder::Text(StringBuilder::with_capacity(rows, rows)),
         }
     }
@@ -61,6 +65,10 @@ impl Builder {
             Builder::Time(to, zone) => {
                 append(json.and_then(json::time).map(|time| time.instant(zone)), |value| to.append_option(value))
             }
+            Builder::TimeOfDay(to) => {
+                append(json.and_then(json::time_of_day).map(|nanos| nanos / 1_000), |value| to.append_option(value))
+            }
+            Builder::Bytes(to) => append(json.and_then(json::bytes), |value| to.append_option(value)),
             Builder::Text(to) => append(json.map(json::text), |value| to.append_option(value)),
         };
         has_value || json.is_none()
@@ -74,6 +82,8 @@ impl Builder {
             Builder::Boolean(mut built) => Arc::new(built.finish()),
             Builder::Date(mut built) => Arc::new(built.finish()),
             Builder::Time(mut built, _) => Arc::new(built.finish()),
+            Builder::TimeOfDay(mut built) => Arc::new(built.finish()),
+            Builder::Bytes(mut built) => Arc::new(built.finish()),
             Builder::Text(mut built) => Arc::new(built.finish()),
         }
     }

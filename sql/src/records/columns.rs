@@ -7,7 +7,8 @@ use datafusion::arrow::datatypes::{self as arrow, DataType, Schema, SchemaRef, T
 use datafusion::sql::sqlparser::dialect::GenericDialect;
 use datafusion::sql::sqlparser::parser::Parser;
 use datafusion::sql::sqlparser::tokenizer::Token;
-use dlog_schema::FieldType;
+use dlog_schema::{FieldType, Temporal};
+use dlog_tools::format::records::framing::Part;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -37,9 +38,12 @@ pub enum Type {
     Double,
     Boolean,
     Date,
+    Time,
     Timestamp,
     Timestamptz,
     Text,
+    /// In JSON it is base64.
+    Bytea,
 }
 
 impl fmt::Display for Type {
@@ -56,6 +60,8 @@ impl Type {
             Type::Double => DataType::Float64,
             Type::Boolean => DataType::Boolean,
             Type::Date => DataType::Date32,
+            Type::Time => DataType::Time64(TimeUnit::Microsecond),
+            Type::Bytea => DataType::Binary,
             Type::Timestamp => LOCAL,
             Type::Timestamptz => DataType::Timestamp(TimeUnit::Microsecond, Some(UTC.into())),
             Type::Text => DataType::Utf8,
@@ -68,13 +74,15 @@ impl Type {
             "double" | "double precision" | "float" => Type::Double,
             "boolean" | "bool" => Type::Boolean,
             "date" => Type::Date,
+            "time" | "time without time zone" => Type::Time,
+            "bytea" => Type::Bytea,
             "timestamp" | "timestamp without time zone" => Type::Timestamp,
             "timestamptz" | "timestamp with time zone" => Type::Timestamptz,
             "text" | "varchar" | "json" | "jsonb" => Type::Text,
             other => Type::decimal(other).ok_or_else(|| {
                 Kind::Syntax.error(format!(
                     "a field can't have the type {other}; use bigint, decimal(p,s) with up to {DIGITS_MAX} digits, \
-                     double, boolean, date, timestamp, timestamptz or text"
+                     double, boolean, date, time, timestamp, timestamptz, bytea or text"
                 ))
             })?,
         })
@@ -89,17 +97,26 @@ impl Type {
 
     /// The type of a field of Avro or Protobuf. A decimal may be declared with more digits than SQL
     /// has, and then only a value that needs them doesn't fit.
-    pub fn of_schema(kind: FieldType) -> Type {
-        match kind {
+    /// `None` for a decimal whose values have to say how many digits follow the point.
+    pub fn of_schema(kind: FieldType, is_typed: bool) -> Option<Type> {
+        let most = u32::from(DIGITS_MAX);
+        Some(match kind {
             FieldType::Boolean => Type::Boolean,
             FieldType::Integer => Type::Bigint,
-            FieldType::Decimal { precision, scale } if scale <= DIGITS_MAX.into() => {
-                Type::Decimal(precision.min(DIGITS_MAX.into()) as u8, scale as u8)
+            FieldType::Decimal { precision, scale } if is_typed && precision > most && scale > most / 2 => return None,
+            FieldType::Decimal { precision, scale } if scale <= most => {
+                Type::Decimal(precision.min(most) as u8, scale as u8)
             }
             FieldType::Float => Type::Double,
-            FieldType::Timestamp => Type::Timestamptz,
-            FieldType::Decimal { .. } | FieldType::Other => Type::Text,
-        }
+            FieldType::Temporal(Temporal::Utc) => Type::Timestamptz,
+            _ if !is_typed => Type::Text,
+            FieldType::Decimal { .. } | FieldType::Number => return None,
+            FieldType::Temporal(Temporal::Local) => Type::Timestamp,
+            FieldType::Temporal(Temporal::Date) => Type::Date,
+            FieldType::Temporal(Temporal::TimeOfDay) => Type::Time,
+            FieldType::Bytes => Type::Bytea,
+            FieldType::Uuid | FieldType::Text | FieldType::Other => Type::Text,
+        })
     }
 
     /// The narrowest type for the values of both.
@@ -143,6 +160,8 @@ pub enum Column {
     KeyBytes,
     ValueText,
     ValueBytes,
+    /// A key or value whose schema is a single value.
+    Scalar(Part, Type),
     Headers,
 }
 
@@ -153,8 +172,8 @@ impl Column {
             Column::Partition => "_partition",
             Column::Offset => "_offset",
             Column::Timestamp => "_timestamp",
-            Column::KeyText | Column::KeyBytes => "_key",
-            Column::ValueText | Column::ValueBytes => "_value",
+            Column::KeyText | Column::KeyBytes | Column::Scalar(Part::Key, _) => "_key",
+            Column::ValueText | Column::ValueBytes | Column::Scalar(Part::Value, _) => "_value",
             Column::Headers => "_headers",
         }
     }
@@ -166,6 +185,7 @@ impl Column {
     pub fn data_type(&self) -> DataType {
         match self {
             Column::Field(field) => field.kind.arrow(),
+            Column::Scalar(_, kind) => kind.arrow(),
             Column::Partition => DataType::Int32,
             Column::Offset => DataType::Int64,
             Column::Timestamp => DataType::Timestamp(TimeUnit::Millisecond, Some(UTC.into())),
@@ -199,6 +219,7 @@ pub fn type_name(data_type: &DataType) -> String {
         DataType::Float64 => "double",
         DataType::Boolean => "boolean",
         DataType::Date32 => "date",
+        DataType::Time64(_) => "time",
         DataType::Timestamp(_, None) => "timestamp",
         DataType::Timestamp(..) => "timestamptz",
         DataType::Binary => "bytea",
@@ -267,7 +288,7 @@ mod tests {
     fn wrong_lists_are_refused() {
         for list in [
             "a",
-            "a time",
+            "a interval",
             "a decimal",
             "a decimal(39,0)",
             "a decimal(2,3)",

@@ -59,6 +59,7 @@ pub struct Converter {
     other_values: AtomicU64,
     misfits: AtomicU64,
     garbled: AtomicU64,
+    undecoded: AtomicU64,
 }
 
 impl Converter {
@@ -76,6 +77,7 @@ impl Converter {
             other_values: AtomicU64::new(0),
             misfits: AtomicU64::new(0),
             garbled: AtomicU64::new(0),
+            undecoded: AtomicU64::new(0),
         }
     }
 
@@ -93,8 +95,12 @@ impl Converter {
 
     /// Decodes what the columns need of these records, so a count decodes nothing.
     pub async fn decode(&self, topic: &Topic, records: &[ConsumedRecord]) -> Result<Decoded> {
-        let needs =
-            [self.columns.contains(&Column::KeyText).then_some(Part::Key), self.needs_text().then_some(Part::Value)];
+        let is_scalar =
+            |part| self.columns.iter().any(|column| matches!(column, Column::Scalar(own, _) if *own == part));
+        let needs = [
+            (self.columns.contains(&Column::KeyText) || is_scalar(Part::Key)).then_some(Part::Key),
+            (self.needs_text() || is_scalar(Part::Value)).then_some(Part::Value),
+        ];
         let decodes_values = topic.decoder().is_some_and(|decoder| decoder.decodes(Part::Value));
         if self.needs_text()
             && !decodes_values
@@ -119,8 +125,8 @@ impl Converter {
         self.count(&self.garbled, garbled as u64, "bytes that are no UTF-8, which are U+FFFD in text");
         let mut needs_value = vec![true; records.len()];
         let mut fields = self.convert_fields(records, &values, decoded, &mut needs_value)?.into_iter();
-        let array = |column: &Column| -> ArrayRef {
-            match column {
+        let array = |column: &Column| -> Result<ArrayRef> {
+            Ok(match column {
                 Column::Field(_) => fields.next().expect("each field has a builder").finish(),
                 Column::Partition => Arc::new(Int32Array::from_iter_values(records.iter().map(|r| r.partition as i32))),
                 Column::Offset => Arc::new(Int64Array::from_iter_values(records.iter().map(|r| r.offset.0 as i64))),
@@ -138,15 +144,33 @@ impl Converter {
                     Arc::new(BinaryArray::from_iter(values))
                 }
                 Column::Headers => Arc::new(StringArray::from_iter_values(each().map(headers_json))),
-            }
+                Column::Scalar(part, kind) => self.scalars(records, decoded, *part, *kind)?,
+            })
         };
         // This only gives times their zone.
-        let typed = |(array, field): (ArrayRef, &DataType)| cast(&array, field);
+        let typed = |(array, field): (Result<ArrayRef>, &DataType)| Ok(cast(&array?, field)?);
         let types = self.schema.fields().iter().map(|field| field.data_type());
-        let arrays = self.columns.iter().map(array).zip(types).map(typed).collect::<Result<_, _>>()?;
+        let arrays = self.columns.iter().map(array).zip(types).map(typed).collect::<Result<_>>()?;
         // A count reads no column at all.
         let options = RecordBatchOptions::new().with_row_count(Some(records.len()));
         Ok(RecordBatch::try_new_with_options(self.schema.clone(), arrays, &options)?)
+    }
+
+    fn scalars(&self, records: &[ConsumedRecord], decoded: &Decoded, part: Part, kind: Type) -> Result<ArrayRef> {
+        let mut builder = Builder::new(kind, records.len());
+        let mut undecoded = 0;
+        for (index, found) in records.iter().enumerate() {
+            let json = if part == Part::Key { decoded.key(index) } else { decoded.value(index) };
+            undecoded += u64::from(json.is_none() && part.readable(&found.record).is_some());
+            let json = json.map(|json| json.text.as_str()).filter(|json| *json != "null");
+            if !builder.push(json) {
+                let place = self.place(found, Column::Scalar(part, kind).name(), json.unwrap_or_default());
+                let error = Kind::Misfit.error(format!("{place}, which doesn't fit its type {kind}"));
+                return Err(error.with_advice("without --typed it is text"));
+            }
+        }
+        self.count(&self.undecoded, undecoded, "a key or value that wasn't decoded, and so is NULL with --typed");
+        Ok(builder.finish())
     }
 
     /// Clears `needs_value` for the records whose value the fields hold.

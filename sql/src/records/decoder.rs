@@ -4,17 +4,20 @@ use super::warnings::Warnings;
 use crate::error::{Error, Kind, Result};
 use datafusion::common::runtime::SpawnedTask;
 use dlog_client::{Client, ConsumedRecord};
-use dlog_schema::Frame;
+use dlog_schema::{Codec, FieldType, Forms, Frame};
 use dlog_tools::format::records::framing::{Part, SchemaJson};
 use dlog_tools::schemas::settings::{DecodeArgs, OnUndecodable};
 use dlog_tools::schemas::undecodable::Undecodable;
-use dlog_tools::schemas::{Answer, Compiled, Name, Registry, Schemas};
+use dlog_tools::schemas::{Compiled, Name, Registry, RegistryError, Schemas};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::runtime::Handle;
 
 /// The most JSON of one chunk of records.
 const CHUNK_JSON_BYTES_MAX: usize = 256 << 20;
+
+/// The column of a value that is no record, in an export. There `_value` has the stored bytes.
+pub const VALUE: &str = "value";
 
 /// What the flags of a process ask for.
 #[derive(Clone)]
@@ -23,6 +26,9 @@ pub struct Decoding {
     parts: Vec<Part>,
     policy: OnUndecodable,
     timeout: Duration,
+    forms: Forms,
+    /// Whether a typed value that is no record becomes the field [`VALUE`].
+    wraps_scalars: bool,
 }
 
 impl Decoding {
@@ -30,7 +36,19 @@ impl Decoding {
     pub fn of(args: &DecodeArgs, timeout: Duration) -> anyhow::Result<Option<Decoding>> {
         let (parts, policy) = (args.parts(), args.on_undecodable);
         let config = (!parts.is_empty()).then(|| args.registry.read(timeout)).transpose()?;
-        Ok(config.map(|config| Decoding { registry: Registry::new(config), parts, policy, timeout }))
+        let forms = Forms { is_typed: args.typed, has_exact_floats: true };
+        Ok(config.map(Registry::new).map(|registry| Decoding {
+            registry,
+            parts,
+            policy,
+            timeout,
+            forms,
+            wraps_scalars: false,
+        }))
+    }
+
+    pub fn for_export(self) -> Decoding {
+        Decoding { wraps_scalars: self.forms.is_typed, ..self }
     }
 
     /// The decoder of one statement, which asks the registry anew with this client's permissions.
@@ -38,13 +56,13 @@ impl Decoding {
         let of_registry = warnings.clone();
         let schemas = self.registry.open(client, Some(self.timeout), Box::new(move |text| of_registry.add(text)));
         let undecodable = Mutex::new(Undecodable::new(self.policy));
-        Decoder { schemas: schemas.into(), parts: self.parts.clone(), undecodable, warnings: warnings.clone(), runtime }
+        Decoder { schemas: schemas.into(), flags: self.clone(), undecodable, warnings: warnings.clone(), runtime }
     }
 }
 
 pub struct Decoder {
     schemas: Arc<Schemas>,
-    parts: Vec<Part>,
+    flags: Decoding,
     undecodable: Mutex<Undecodable>,
     warnings: Warnings,
     /// A statement's own threads have no sockets.
@@ -81,12 +99,20 @@ impl Decoded {
 
 impl Decoder {
     pub fn decodes(&self, part: Part) -> bool {
-        self.parts.contains(&part)
+        self.flags.parts.contains(&part)
     }
 
-    async fn ask<T: Send + 'static, F>(&self, request: impl FnOnce(Arc<Schemas>) -> F) -> Result<Result<T, String>>
+    pub fn forms(&self) -> Forms {
+        self.flags.forms
+    }
+
+    pub fn wraps_scalars(&self) -> bool {
+        self.flags.wraps_scalars
+    }
+
+    async fn ask<T: Send + 'static, F>(&self, request: impl FnOnce(Arc<Schemas>) -> F) -> Result<T>
     where
-        F: Future<Output = Answer<T>> + Send + 'static,
+        F: Future<Output = Result<T, RegistryError>> + Send + 'static,
     {
         let task = {
             let _entered = self.runtime.enter();
@@ -97,7 +123,7 @@ impl Decoder {
 
     /// The newest schema of a topic's values, if it has one by the usual name.
     pub async fn newest(&self, topic: &str) -> Result<Option<Compiled>> {
-        let name = Name::Subject(format!("{topic}-value"), None);
+        let name = Name::Subject(Part::Value.subject(topic), None);
         Ok(self.ask(async move |schemas| schemas.compile(&name).await).await?.ok())
     }
 
@@ -111,12 +137,27 @@ impl Decoder {
                 self.ask(async move |schemas| schemas.codec(&topic, part, id).await).await?
             }
         };
+        let forms = self.forms();
+        if let Ok(codec) = &codec
+            && codec.resolved.get().is_none()
+            && part == Part::Value
+        {
+            let (topic, codec) = (topic.to_owned(), Arc::clone(codec));
+            let resolve = move |schemas: Arc<Schemas>| async move {
+                schemas.resolve((&topic, part), &codec, forms).await.map(drop)
+            };
+            self.ask(resolve).await?;
+        }
         Ok(Some(codec.and_then(|codec| {
-            let (decoded, schema) = codec.decode(&frame)?;
+            let reader = codec.resolved.get().map_or(&codec.codec, |resolved| &resolved.codec);
+            let (decoded, schema) = codec.decode_by(reader, &frame, forms)?;
             if !decoded.is_complete || decoded.also_fits.is_some() {
                 self.tell(|undecodable| Ok(undecodable.meet_decoded((topic, found), part, &decoded)))?;
             }
-            let text = String::from_utf8(decoded.json).expect("JSON is text");
+            let mut text = String::from_utf8(decoded.json).expect("JSON is text");
+            if self.wraps_scalars() && scalar_type(reader).is_some() {
+                text = format!("{{\"{VALUE}\":{text}}}");
+            }
             Ok(Json { text, is_complete: decoded.is_complete, schema, codec })
         })))
     }
@@ -157,4 +198,9 @@ impl Decoder {
         }
         Ok(())
     }
+}
+
+/// The type of a schema that is a single value, such as `"long"`.
+pub fn scalar_type(codec: &Codec) -> Option<FieldType> {
+    codec.type_at(None, &[], Forms::TYPED).filter(|kind| *kind != FieldType::Other)
 }

@@ -6,7 +6,7 @@ use super::times::{self, DAY, Written};
 use chrono::Timelike;
 use dlog_client::Record;
 use dlog_core::filter::json_text::{self, Place};
-use dlog_schema::Frame;
+use dlog_schema::{Frame, Temporal};
 use dlog_tools::format::records::framing::{self, Part};
 use std::borrow::Cow;
 
@@ -99,6 +99,18 @@ pub fn time(json: &str) -> Option<Written> {
     Written::parse(&text(json))
 }
 
+/// The nanoseconds since midnight.
+pub fn time_of_day(json: &str) -> Option<i64> {
+    if !json.contains(':') {
+        return None;
+    }
+    Temporal::TimeOfDay.position(&text(json))?.try_into().ok()
+}
+
+pub fn bytes(json: &str) -> Option<Vec<u8>> {
+    if json.starts_with('"') { dlog_tools::format::base64::decode(&text(json)) } else { None }
+}
+
 /// The days since 1970.
 pub fn date(json: &str) -> Option<i32> {
     time(json).filter(|date| !date.has_time).map(|date| (times::micros(date.local) / DAY) as i32)
@@ -159,6 +171,7 @@ pub fn is_rounded(json: &str, kind: Type) -> bool {
         Type::Double => double(json).is_some_and(|number| format!("{number:?}") != json),
         Type::Timestamp | Type::Timestamptz => time(json).is_some_and(|time| time.local.nanosecond() % 1_000 != 0),
         Type::Text => json.starts_with('"') && json_text::unquote(json).is_none(),
-        Type::Bigint | Type::Decimal(..) | Type::Boolean | Type::Date => false,
+        Type::Time => time_of_day(json).is_some_and(|nanos| nanos % 1_000 != 0),
+        Type::Bigint | Type::Decimal(..) | Type::Boolean | Type::Date | Type::Bytea => false,
     }
 }

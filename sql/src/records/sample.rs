@@ -1,15 +1,17 @@
 //! Finds a topic's fields and their types in its newest records.
 
+mod schemas;
+
+pub use schemas::Caveats;
+
 use super::columns::{self, COMMON, Column, FIELDS_MAX, Field, Type};
-use super::decoder::Decoder;
 use super::json;
 use super::numbers::{self, DIGITS_MAX, Exact};
 use super::source::{self, Topic};
 use super::warnings::Warnings;
-use crate::error::{Kind, Result};
+use crate::error::Result;
 use dlog_client::v1::PartitionOffsets;
 use dlog_client::{ConsumedRecord, OffsetsQuery, OnGap, Record};
-use dlog_schema::FieldType;
 use dlog_tools::format::records::framing::Part;
 use futures::future::try_join_all;
 use serde::{Deserialize, Serialize};
@@ -22,6 +24,8 @@ const PARTITIONS_MAX: usize = 16;
 /// be.
 const FIRST_OFFSETS: u64 = 8;
 const GROWTH: u64 = 64;
+/// The least scale of a decimal that may have any, since other records may need more than the sample.
+const OPEN_SCALE: u8 = 10;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sample {
@@ -38,6 +42,11 @@ pub struct Sample {
     /// The first field that can't be a column.
     #[serde(default)]
     left_out: Option<String>,
+    /// With `--typed`, the types of keys and values whose schemas are single values.
+    #[serde(default)]
+    scalars: [Option<Type>; 2],
+    #[serde(default)]
+    pub caveats: Caveats,
 }
 
 impl Sample {
@@ -55,6 +64,9 @@ impl Sample {
         match topic.decoder().filter(|decoder| decoder.decodes(Part::Value)) {
             Some(decoder) => inference.add_decoded(decoder, &topic.name, &records).await?,
             None => records.iter().for_each(|found| inference.add_stored(&found.record)),
+        }
+        if let Some(decoder) = topic.decoder() {
+            inference.add_scalars(decoder, &topic.name, &records).await?;
         }
         Ok(inference.finish())
     }
@@ -77,6 +89,13 @@ impl Sample {
     pub fn columns(&self) -> Vec<Column> {
         let mut columns = columns::of(&self.fields, &COMMON);
         columns.extend((self.has_other_values || self.fields.is_empty()).then_some(Column::ValueText));
+        for column in &mut columns {
+            match (&column, self.scalars) {
+                (Column::KeyText, [Some(kind), _]) => *column = Column::Scalar(Part::Key, kind),
+                (Column::ValueText, [_, Some(kind)]) => *column = Column::Scalar(Part::Value, kind),
+                _ => {}
+            }
+        }
         columns
     }
 }
@@ -117,6 +136,8 @@ struct Seen {
     kind: Option<Type>,
     /// The type that its schemas give it.
     declared: Option<Type>,
+    /// Whether a schema makes it a decimal, but leaves its scale open.
+    has_open_scale: bool,
     has_times: bool,
     /// The most digits of its numbers before and after the point.
     whole_digits: u8,
@@ -142,6 +163,13 @@ impl Seen {
     }
 
     fn kind(&self) -> Type {
+        if self.has_open_scale && self.kind.is_none_or(Type::is_number) {
+            let own = match DIGITS_MAX.checked_sub(self.whole_digits) {
+                Some(room) if room >= self.scale => Type::Decimal(DIGITS_MAX, OPEN_SCALE.clamp(self.scale, room)),
+                _ => Type::Double,
+            };
+            return self.declared.map_or(own, |declared| declared.join(own));
+        }
         match (self.declared, self.kind) {
             (Some(declared), None) => declared,
             (Some(declared), Some(_)) => declared.join(self.sampled()),
@@ -170,65 +198,14 @@ struct Inference {
     /// Why some value can't be decoded.
     undecodable: Option<String>,
     left_out: Option<String>,
+    scalars: [Option<Type>; 2],
+    caveats: Caveats,
 }
 
 impl Inference {
     fn add_stored(&mut self, record: &Record) {
         self.add(record.value.as_deref().unwrap_or_default());
         self.foreign_format = self.foreign_format.take().or_else(|| json::foreign_format_of(record));
-    }
-
-    /// Adds the fields of the records' schemas, and of the topic's newest one.
-    async fn add_decoded(&mut self, decoder: &Decoder, topic: &str, records: &[ConsumedRecord]) -> Result<()> {
-        let mut known = BTreeSet::new();
-        let mut messages = BTreeSet::new();
-        for found in records {
-            match decoder.part(topic, Part::Value, found).await? {
-                None => {
-                    self.add(found.record.value.as_deref().unwrap_or_default());
-                    if let Some(framing) = Part::Value.other_framing(&found.record) {
-                        self.undecodable = Some(format!("one has {framing}"));
-                    }
-                }
-                // A scan that meets it says why.
-                Some(Err(why)) => self.undecodable = Some(why),
-                Some(Ok(json)) if known.contains(&(json.schema.id, json.schema.message.clone())) => {}
-                Some(Ok(json)) => {
-                    let message = json.schema.message;
-                    match json.codec.codec.fields(message.as_deref()) {
-                        Some(fields) => self.declare(fields),
-                        None => {
-                            self.add(json.text.as_bytes());
-                            continue;
-                        }
-                    }
-                    known.extend(json.schema.id.map(|id| (Some(id), message.clone())));
-                    messages.insert(message);
-                }
-            }
-        }
-        // A topic of plain JSON needs no registry, and an empty one may be that.
-        let newest = match records.is_empty() || !messages.is_empty() {
-            true => decoder.newest(topic).await,
-            false => Ok(None),
-        };
-        let newest = newest
-            .or_else(|error| if records.is_empty() && error.kind != Kind::Cluster { Ok(None) } else { Err(error) });
-        if let Some(newest) = newest? {
-            let mut met = messages.iter().filter_map(|message| newest.codec.fields(message.as_deref())).peekable();
-            let first = met.peek().is_none().then(|| newest.codec.fields(None)).flatten();
-            met.chain(first).for_each(|fields| self.declare(fields));
-        }
-        Ok(())
-    }
-
-    fn declare(&mut self, fields: Vec<(String, FieldType)>) {
-        for (position, (name, kind)) in fields.into_iter().enumerate() {
-            if let Some(place) = self.place(position, &name) {
-                let (declared, own) = (&mut self.fields[place].1.declared, Type::of_schema(kind));
-                *declared = Some(declared.map_or(own, |other| other.join(own)));
-            }
-        }
     }
 
     fn add(&mut self, bytes: &[u8]) {
@@ -268,7 +245,7 @@ impl Inference {
     }
 
     fn finish(self) -> Sample {
-        let Inference { fields, has_other_values, foreign_format, undecodable, left_out, .. } = self;
+        let Inference { fields, has_other_values, foreign_format, undecodable, left_out, scalars, caveats, .. } = self;
         // Without fields, a statement fails before it scans anything.
         let undecodable = undecodable.filter(|_| fields.is_empty()).map(|why| format!("undecodable: {why}"));
         let foreign_format = foreign_format.or(undecodable);
@@ -276,7 +253,7 @@ impl Inference {
             |seen: &Seen| seen.declared.is_none() && seen.kind.is_none_or(|kind| kind == Type::Text && seen.has_times);
         let doubtful = fields.iter().filter(|(_, seen)| is_doubtful(seen)).map(|(name, _)| name.clone()).collect();
         let fields = fields.into_iter().map(|(name, seen)| Field { name, kind: seen.kind() }).collect();
-        Sample { fields, has_other_values, doubtful, foreign_format, left_out }
+        Sample { fields, has_other_values, doubtful, foreign_format, left_out, scalars, caveats }
     }
 }
 

@@ -91,7 +91,7 @@ impl<W: Write> Printer<W> {
                             }
                         }
                     };
-                    if decoder.is_wanted(&record.record, &used) {
+                    if let Some(used) = used {
                         self.print(&topic, record, used)?;
                     }
                     self.unprinted = None;

@@ -11,7 +11,7 @@ use crate::http::problem::Problem;
 use crate::schemas::Compiled;
 use dlog_client::{Header, Record, TimestampMs};
 use dlog_core::limits::MIB;
-use dlog_schema::{Frame, Schema, SchemaId};
+use dlog_schema::{Forms, Frame, Schema, SchemaId};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -124,7 +124,7 @@ pub fn decode_piped() -> anyhow::Result<()> {
                 let (id, schema) = job.schemas.get(&label(part, frame.id)).ok_or("its schema wasn't sent")?.as_ref()?;
                 Compiled::new(*id, schema, job.proto_path.clone())
             });
-            let (decoded, schema) = codec.as_ref()?.decode(frame)?;
+            let (decoded, schema) = codec.as_ref()?.decode(frame, Forms::default())?;
             let shown = decoded.json.len().min(job.value_max.filter(|_| part == Part::Value).unwrap_or(usize::MAX));
             room = room.checked_sub(shown).ok_or("its JSON doesn't fit into this answer; value_max cuts it")?;
             *used.of_mut(part) = Some(schema);

@@ -15,7 +15,7 @@ use datafusion::arrow::datatypes::DataType::{self, *};
 use datafusion::arrow::datatypes::Float64Type;
 use datafusion::arrow::error::ArrowError;
 use datafusion::common::{DFSchema, ScalarValue};
-use datafusion::functions::expr_fn::{power, starts_with};
+use datafusion::functions::expr_fn::{lower, power, starts_with};
 use datafusion::functions_nested::expr_fn::array_has_any;
 use datafusion::logical_expr::{Expr, ExprSchemable, Operator, binary_expr, cast, lit};
 use datafusion::sql::sqlparser::ast::BinaryOperator as Op;
@@ -93,6 +93,13 @@ impl Dialect {
         })
     }
 
+    /// The letters of UUIDs may have either case.
+    fn are_uuids(&self, column: &Typed, other: &Typed) -> bool {
+        let is_column =
+            |it: &Typed| it.1.is_string() && it.0.try_as_col().is_some_and(|it| self.uuids.contains(&it.name));
+        is_column(column) && (is_column(other) || udf::literal(&other.0).is_some())
+    }
+
     /// Gives two values types that DataFusion compares as PostgreSQL does.
     fn align(&self, left: Typed, right: Typed) -> Result<(Expr, Expr)> {
         let is = |test: fn(&DataType) -> bool| test(&left.1) || test(&right.1);
@@ -100,6 +107,9 @@ impl Dialect {
         let is_text = text.1.is_string();
         let common = match () {
             () if is(DataType::is_null) => return Ok((left.0, right.0)),
+            () if self.are_uuids(&left, &right) || self.are_uuids(&right, &left) => {
+                return Ok((lower(left.0), lower(right.0)));
+            }
             () if is(DataType::is_numeric) && is(|kind| matches!(kind, Timestamp(..) | Date32)) => {
                 return Err(Kind::Syntax
                     .error("a time can't be compared with a number")

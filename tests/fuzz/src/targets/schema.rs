@@ -2,7 +2,7 @@
 
 use crate::target::{Fix, Target};
 use dlog_core::limits::MIB;
-use dlog_schema::{Codec, Frame, Kind, Schema};
+use dlog_schema::{Codec, Forms, Frame, Kind, Schema};
 
 pub(super) const SCHEMA: Target =
     Target { name: "schema", seeds, fix: Fix::Nothing, check, memory: 200 * MIB, runs: 2_000 };
@@ -39,10 +39,17 @@ fn check(input: &[u8]) -> bool {
     let Some((codec, frame)) = str::from_utf8(text).ok().and_then(compile).zip(Frame::of(data, None)) else {
         return false;
     };
-    let Ok(decoded) = codec.decode(&frame) else { return false };
+    let Ok(decoded) = codec.decode(&frame, Forms::default()) else { return false };
+    if let Ok(Some(resolved)) = codec.resolved(&codec, Forms::TYPED)
+        && let Ok(typed) = resolved.decode(&frame, Forms::TYPED)
+    {
+        serde_json::from_slice::<serde_json::Value>(&typed.json).expect("valid JSON");
+    }
     // A decimal with more digits than its precision is read, but not written.
     if let Some(again) = encode(&codec, decoded.message.as_deref(), &decoded.json) {
-        let again = codec.decode(&Frame::of(&again, None).expect("it is framed")).expect("what is written is read");
+        let again = codec
+            .decode(&Frame::of(&again, None).expect("it is framed"), Forms::default())
+            .expect("what is written is read");
         assert_eq!(String::from_utf8_lossy(&again.json), String::from_utf8_lossy(&decoded.json));
     }
     true
