@@ -1,6 +1,8 @@
 //! JSON Schema. Its data is JSON already, and is checked only when it is written.
 
 #[cfg(feature = "validation")]
+mod keywords;
+#[cfg(feature = "validation")]
 mod validator;
 
 #[cfg(feature = "validation")]

@@ -206,7 +206,7 @@ impl Codec {
             (Compiled::Avro(avro), None) => Format::Avro(Arc::clone(avro)),
             (Compiled::Json(schema), None) => Format::Json(json::Validator::new(schema)?),
         };
-        Ok(Encoder { prefix, format })
+        Ok(Encoder { prefix, format, takes_avro_json: false })
     }
 }
 
@@ -214,6 +214,8 @@ impl Codec {
 pub struct Encoder {
     prefix: Vec<u8>,
     format: Format,
+    /// Whether lines for an Avro schema are in the JSON encoding of its specification.
+    pub takes_avro_json: bool,
 }
 
 enum Format {
@@ -240,7 +242,7 @@ impl Encoder {
         let mut out = Vec::with_capacity(self.prefix.len() + text.len() / 2);
         out.extend_from_slice(&self.prefix);
         match &self.format {
-            Format::Avro(avro) => avro::encode(avro, value, &mut out)?,
+            Format::Avro(avro) => avro::encode(avro, value, self.takes_avro_json, &mut out)?,
             Format::Protobuf(file, message) => file.encode(*message, value, 0, &mut out)?,
             Format::Json(validator) => {
                 validator.check(value, text)?;

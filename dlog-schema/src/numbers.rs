@@ -118,3 +118,11 @@ pub fn show_decimal(units: &[u8], scale: i32) -> Result<String> {
     let (whole, fraction) = digits.split_at(digits.len() - scale);
     Ok([sign, whole, if scale == 0 { "" } else { "." }, fraction].concat())
 }
+
+/// Whether one number is a whole multiple of another, by their decimal digits.
+#[cfg(feature = "validation")]
+pub fn is_multiple(number: &str, divisor: &str) -> bool {
+    let scale = scale_of(divisor);
+    let units = |text| Exact::parse(text).ok()?.units(scale, DECIMAL_DIGITS_MAX);
+    units(number).zip(units(divisor)).is_some_and(|(number, by)| by != BigInt::ZERO && number % by == BigInt::ZERO)
+}

@@ -11,7 +11,7 @@ pub mod undecodable;
 mod url;
 
 pub use compiled::Compiled;
-pub use registered::{Name, Reference, Registered};
+pub use registered::{Name, Reference, Registered, Rule};
 
 use crate::format::records::framing::Part;
 use dlog_client::Client;
@@ -189,7 +189,7 @@ impl Schemas {
     fn compiled(&self, Found { id, schema, registered }: &Found) -> Result<Compiled, String> {
         let compiled = Compiled::new(*id, schema, self.registry.proto_path.clone())?;
         self.warn_of_conflict(&compiled.codec);
-        Ok(Compiled { subject: registered.subject.clone(), ..compiled })
+        Ok(Compiled { subject: registered.subject.clone(), rules: registered.rules(), ..compiled })
     }
 
     fn warn_of_conflict(&self, codec: &Codec) {

@@ -68,11 +68,11 @@ HOURS = "".join(
 ).encode()
 
 
-def registration(subject, number, schema, kind="AVRO", version=1, references=()):
+def registration(subject, number, schema, kind="AVRO", version=1, references=(), **more):
     """The record by which a registry adds a version, as a line for `produce --format json`."""
     key = {"keytype": "SCHEMA", "subject": subject, "version": version, "magic": 1}
     value = {"subject": subject, "version": version, "id": number, "schema": schema, "schemaType": kind}
-    value["references"] = list(references)
+    value |= {"references": list(references), **more}
     return json.dumps({"key": json.dumps(key), "value": json.dumps(value)}).encode() + b"\n"
 
 

@@ -116,6 +116,25 @@ class Lines(unittest.TestCase):
         run("produce sealed --schema sealed-value --transaction --encrypt-to", public, stdin='{"n":3}\n{}', code=1)
         self.assertEqual(run("consume sealed --decode --where /n>1 --decrypt-with reader.key")[0], '{"n":2}\n')
 
+    def test_what_a_rule_encrypts_is_never_written_in_plain_text(self):
+        rules = [("domainRules", "ENCRYPT"), ("encodingRules", "ENCRYPT_PAYLOAD"), ("domainRules", "CEL")]
+        for number, (place, kind) in enumerate(rules, 1):
+            line = registration(kind, number, '"string"', ruleSet={place: [{"name": "r", "type": kind}]})
+            run("produce rules --format json", stdin=line)
+        run("topic create ruled")
+        produce = "produce ruled --schema-registry topic:rules"
+        named = json.dumps({"value": '"secret"', "value_schema": {"id": 1}})
+        for flags in "--schema ENCRYPT", "--schema 2", "--key secret --key-schema 1", "--format json":
+            self.assertIn("plain text", run(f"{produce} {flags}", stdin=named, code=1)[1])
+        self.assertEqual(stored("ruled"), "")
+        self.assertIn("is not applied", run(f"{produce} --schema CEL", stdin='"a"')[1])
+
+    def test_what_tools_print_is_taken_or_named(self):
+        REGISTRY.register("printed-key", '"string"')
+        run("produce printed --key-schema printed-key --key-separator :", stdin='"abc":1\nabc:2\nnull:3')
+        self.assertEqual(run("consume printed --decode-key -f %k")[0], '"abc""abc""null"')
+        self.assertIn("an Avro file", run("produce printed", stdin=b"Obj\x01\x04\x14avro.codec\n", code=1)[1])
+
     def test_contradictions_are_usage_errors_that_show_no_password(self):
         for line in [
             "consume t --decode --no-values",

@@ -4,21 +4,35 @@ use super::{Avro, Field, Id, Type, Width};
 use crate::error::{Error, Result};
 use crate::input::{self, mismatch};
 use crate::limits::{self, DEFAULTS_MAX};
-use crate::{numbers, varint};
+use crate::{FieldType, Temporal, numbers, varint};
 use serde_json::Value;
 
 struct Encoder<'a> {
     avro: &'a Avro,
     out: &'a mut Vec<u8>,
     defaults_left: usize,
+    /// Whether the line names the branch of an optional value, as only Avro's own JSON does.
+    has_avro_union: bool,
+    /// Whether it has a string that stands for other bytes in Avro's own JSON.
+    has_bytes: bool,
 }
 
 /// Where a value stands.
 #[derive(Clone, Copy, Default)]
 struct Place {
     level: usize,
-    /// A default writes bytes as characters, and a union without its branch's name.
-    in_default: bool,
+    spelling: Spelling,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Spelling {
+    /// As dlog prints it.
+    #[default]
+    Own,
+    /// Avro's JSON writes bytes as characters, and each union with its branch's name.
+    Avro,
+    /// A default is like that, but without those names.
+    Default,
 }
 
 impl Place {
@@ -27,15 +41,21 @@ impl Place {
     }
 }
 
-pub fn encode(avro: &Avro, value: &Value, out: &mut Vec<u8>) -> Result<()> {
-    Encoder { avro, out, defaults_left: DEFAULTS_MAX }.value(avro.root, value, Place::default())
+pub fn encode(avro: &Avro, value: &Value, is_avro_json: bool, out: &mut Vec<u8>) -> Result<()> {
+    let mut encoder = Encoder::new(avro, out);
+    let spelling = if is_avro_json { Spelling::Avro } else { Spelling::Own };
+    let written = encoder.value(avro.root, value, Place { level: 0, spelling });
+    if encoder.has_avro_union && encoder.has_bytes {
+        return Err(Error::new("it seems to be Avro's own JSON, which spells bytes otherwise; --avro-json reads that"));
+    }
+    written
 }
 
 /// The data of a field's default, if it has a valid one.
 pub(super) fn default_of(avro: &Avro, field: &Field) -> Option<Vec<u8>> {
     field.default.as_ref()?;
     let mut out = Vec::new();
-    Encoder { avro, out: &mut out, defaults_left: DEFAULTS_MAX }.default(field, Place::default()).ok()?;
+    Encoder::new(avro, &mut out).default(field, Place::default()).ok()?;
     Some(out)
 }
 
@@ -55,7 +75,7 @@ fn integer(value: &Value, width: Width) -> Result<i64> {
     }
 }
 
-fn bytes_of_default(value: &Value) -> Result<Vec<u8>> {
+fn bytes_as_characters(value: &Value) -> Result<Vec<u8>> {
     let bytes = input::string(value)?.chars().map(|character| u8::try_from(character).ok());
     bytes.collect::<Option<_>>().ok_or_else(|| mismatch(value, "a string of bytes"))
 }
@@ -66,7 +86,34 @@ fn uuid(value: &Value) -> Result<[u8; 16]> {
     number.map(u128::to_be_bytes).ok_or_else(|| mismatch(value, "a UUID"))
 }
 
-impl Encoder<'_> {
+/// Java reads a UUID only with its dashes.
+fn uuid_text(value: &Value) -> Result<&str> {
+    let text = input::string(value)?;
+    let is_valid = uuid(value).is_ok() && text.split('-').map(str::len).eq([8, 4, 4, 4, 12]);
+    if is_valid { Ok(text) } else { Err(mismatch(value, "a UUID like \"123e4567-e89b-12d3-a456-426614174000\"")) }
+}
+
+/// The count of `unit` nanoseconds, from a text or from that count itself.
+fn time_units(value: &Value, temporal: Temporal, width: Width, unit: i128) -> Result<i64> {
+    if value.is_number() {
+        let units = integer(value, width)?;
+        // Readers fail at other dates and times of day. A timestamp far away often stands for "never".
+        if matches!(temporal, Temporal::Utc | Temporal::Local) || temporal.show(i128::from(units) * unit).is_some() {
+            return Ok(units);
+        }
+    }
+    let nanos = temporal.read(value)?;
+    if nanos % unit != 0 {
+        return Err(Error::new(format!("{value} would be rounded: its type has fewer digits of a second")));
+    }
+    (nanos / unit).try_into().map_err(|_| mismatch(value, "in the range of its type"))
+}
+
+impl<'a> Encoder<'a> {
+    fn new(avro: &'a Avro, out: &'a mut Vec<u8>) -> Encoder<'a> {
+        Encoder { avro, out, defaults_left: DEFAULTS_MAX, has_avro_union: false, has_bytes: false }
+    }
+
     fn count(&mut self, count: usize) {
         varint::write_zigzag(self.out, count as i64);
     }
@@ -83,17 +130,23 @@ impl Encoder<'_> {
     }
 
     fn value(&mut self, id: Id, value: &Value, place: Place) -> Result<()> {
-        match type_for(self.avro, id, value) {
+        let kind = type_for(self.avro, id, value);
+        let is_own = place.spelling == Spelling::Own || !value.is_string();
+        if is_own && matches!(kind, Type::Bytes(_) | Type::Decimal { .. }) {
+            self.has_bytes |= value.as_str().is_some_and(|text| !text.is_empty());
+        }
+        match kind {
             Type::Null => value.as_null().ok_or_else(|| mismatch(value, "null"))?,
             Type::Boolean => self.out.push(input::boolean(value)?.into()),
             Type::Integer(width) => varint::write_zigzag(self.out, integer(value, *width)?),
             Type::Float => self.out.extend(numbers::float::<f32>(input::number(value)?)?.to_le_bytes()),
             Type::Double => self.out.extend(numbers::float::<f64>(input::number(value)?)?.to_le_bytes()),
+            Type::String(FieldType::Uuid) => self.bytes(uuid_text(value)?.as_bytes(), None)?,
             Type::String(_) => self.bytes(input::string(value)?.as_bytes(), None)?,
-            Type::Bytes(size) | Type::Decimal { size, .. } if place.in_default => {
-                self.bytes(&bytes_of_default(value)?, *size)?;
+            Type::Bytes(size) | Type::Decimal { size, .. } if !is_own => {
+                self.bytes(&bytes_as_characters(value)?, *size)?;
             }
-            Type::Uuid if place.in_default => self.bytes(&bytes_of_default(value)?, Some(16))?,
+            Type::Uuid if !is_own => self.bytes(&bytes_as_characters(value)?, Some(16))?,
             Type::Bytes(size) => self.bytes(&input::bytes(value)?, *size)?,
             Type::Uuid => self.out.extend(uuid(value)?),
             Type::Decimal { size, precision, scale } => {
@@ -111,14 +164,8 @@ impl Encoder<'_> {
                 varint::write_zigzag(self.out, scale.into());
                 self.bytes(&numbers::decimal(text, u32::MAX, scale)?, None)?;
             }
-            Type::Temporal(_, width, _) if value.is_number() => varint::write_zigzag(self.out, integer(value, *width)?),
-            Type::Temporal(temporal, _, unit) => {
-                let nanos = temporal.read(value)?;
-                if nanos % unit != 0 {
-                    return Err(Error::new(format!("{value} would be rounded: its type has fewer digits of a second")));
-                }
-                let units = (nanos / unit).try_into().map_err(|_| mismatch(value, "in the range of its type"))?;
-                varint::write_zigzag(self.out, units);
+            Type::Temporal(temporal, width, unit) => {
+                varint::write_zigzag(self.out, time_units(value, *temporal, *width, *unit)?)
             }
             Type::Enum(symbols, _) => {
                 let index = symbols.iter().position(|symbol| value == symbol);
@@ -190,8 +237,23 @@ impl Encoder<'_> {
             return self.value(field.kind, &Value::Null, place).map_err(|_| Error::new("the field is missing"));
         };
         let default = serde_json::from_str(default).map_err(|error| Error::new(error.to_string()));
-        let written = default.and_then(|it| self.value(field.kind, &it, Place { in_default: true, ..place }));
+        let written =
+            default.and_then(|it| self.value(field.kind, &it, Place { spelling: Spelling::Default, ..place }));
         written.map_err(|_| Error::new("the field is missing, and the schema's default for it can't be used"))
+    }
+
+    /// The content of `{"BRANCH":value}`, unless that could be a value of the branch itself.
+    fn without_branch_name<'v>(&self, branch: Id, value: &'v Value, spelling: Spelling) -> Option<&'v Value> {
+        let (avro, name) = (self.avro, self.avro.name(branch));
+        let inner = value.as_object().filter(|object| object.len() == 1)?.get(name)?;
+        let takes_objects =
+            |id| matches!(avro.get(avro.unless_null(id)), Type::Record(..) | Type::Map(_) | Type::Union(_));
+        let is_named = match (spelling, avro.get(branch)) {
+            (Spelling::Own, Type::Record(fields, _)) => fields.iter().all(|field| field.name != name),
+            (Spelling::Own, Type::Map(item)) => inner.is_object() && !takes_objects(*item),
+            _ => spelling != Spelling::Default,
+        };
+        is_named.then_some(inner)
     }
 
     fn union(&mut self, branches: &[Id], value: &Value, place: Place) -> Result<()> {
@@ -199,10 +261,12 @@ impl Encoder<'_> {
             self.count(null);
             return Ok(());
         }
-        let first = (place.in_default && !branches.is_empty()).then_some(0);
+        let first = (place.spelling == Spelling::Default && !branches.is_empty()).then_some(0);
         if let Some(index) = self.avro.optional(branches).or(first) {
             self.count(index);
-            return self.value(branches[index], value, place);
+            let inner = self.without_branch_name(branches[index], value, place.spelling);
+            self.has_avro_union |= inner.is_some();
+            return self.value(branches[index], inner.unwrap_or(value), place);
         }
         let avro = self.avro;
         let names = || branches.iter().map(|branch| avro.name(*branch));

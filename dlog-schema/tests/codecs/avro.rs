@@ -40,8 +40,9 @@ fn each_type_has_one_json_for_all_its_spellings() {
         (&logical("long", "local-timestamp-nanos"), "1", r#""1970-01-01T00:00:00.000000001""#),
         (&logical("int", "date"), r#""0000-01-01""#, r#""0000-01-01""#),
         (&logical("long", "time-micros"), r#""23:59:59.000001""#, r#""23:59:59.000001""#),
-        (&logical("int", "time-millis"), "86400000", "86400000"),
-        (&logical("string", "uuid"), r#""none""#, r#""none""#),
+        (r#"["null","int"]"#, r#"{"int":141}"#, "141"),
+        (r#"["null",{"type":"map","values":"int"}]"#, r#"{"map":{"map":1}}"#, r#"{"map":1}"#),
+        (r#"["null",{"type":"map","values":"int"}]"#, r#"{"map":1}"#, r#"{"map":1}"#),
         (&logical("int", "timestamp-millis"), "5", "5"),
         (r#"{"type":"map","values":"int"}"#, r#"{"b":1,"a":2}"#, r#"{"a":2,"b":1}"#),
         (r#"["string","null"]"#, r#""\n""#, r#""\n""#),
@@ -65,6 +66,10 @@ fn a_value_that_would_change_is_refused_with_its_field() {
         (r#""float""#, "1e39", "out of range"),
         (r#""double""#, "9007199254740993.0", "would be rounded"),
         (r#""double""#, "1e-999", "out of range"),
+        (&logical("int", "time-millis"), "86400000", "a time of day"),
+        (&logical("int", "date"), "20240301", "a date like"),
+        (&logical("string", "uuid"), r#""order-17""#, "not a UUID"),
+        (r#"["null","bytes"]"#, r#"{"bytes":"abcd"}"#, "--avro-json"),
         (MONEY, "0.001", "would be rounded"),
         (SMALL, "1000", "more than 4 digits"),
         (&millis, r#""2013-01-01T00:00:00.0001Z""#, "would be rounded"),
@@ -146,5 +151,13 @@ fn a_type_with_two_definitions_is_named() {
     for (second, conflict) in [(r#""A""#, false), (r#""B","A""#, true)] {
         let codec = compile(Kind::Avro, r#""S""#, &[("a", &status(r#""A""#)), ("b", &status(second))]);
         assert_eq!(codec.expect("valid").conflict().is_some_and(|text| text.contains("S twice")), conflict);
+    }
+}
+
+#[test]
+fn an_invalid_time_or_uuid_of_another_writer_is_read() {
+    for (plain, name, line) in [("int", "time-millis", r#"{"f":86400000}"#), ("string", "uuid", r#"{"f":"none"}"#)] {
+        let data = encode(&of_field(&format!("{plain:?}")), line).expect("it fits");
+        assert_eq!(decode(&of_field(&logical(plain, name)), &data).as_deref(), Ok(line));
     }
 }

@@ -29,3 +29,26 @@ fn lines_are_validated_with_the_registrys_references_and_no_others() {
         assert_refused(encode(&codec, "1"), "none of the schema's references");
     }
 }
+
+#[cfg(feature = "validation")]
+#[test]
+fn multiples_and_patterns_are_judged_as_in_java() {
+    let new = r#""$schema":"https://json-schema.org/draft/2020-12/schema","format":"email""#;
+    for (keywords, valid, invalid, why) in [
+        (r#""multipleOf":0.01"#, "19.99", "19.995", "19.995 is not a multiple of 0.01"),
+        (r#""not":{"multipleOf":0.01}"#, "19.995", "19.99", "not"),
+        (r#""pattern":"^(?!\\s*$).+""#, r#""a""#, r#"" ""#, "does not match"),
+        (
+            r#""properties":{"enum":{"pattern":"^[\\w-.]+@[\\w-]+$"}}"#,
+            r#"{"enum":"a.-@b"}"#,
+            r#"{"enum":"a"}"#,
+            "/enum",
+        ),
+        (&format!(r#"{new},"pattern":"^(?=\\p{{L}})""#), r#""é""#, r#""1""#, "does not match"),
+        (r#""const":{"multipleOf":0.5}"#, r#"{"multipleOf":0.5}"#, "1", "const"),
+    ] {
+        let codec = compile(Kind::Json, &format!("{{{keywords}}}"), &[]).expect("it is not read");
+        assert_eq!(super::encode(&codec, valid), Ok(valid.into()), "{keywords}");
+        assert_refused(super::encode(&codec, invalid), why);
+    }
+}

@@ -1,5 +1,6 @@
 //! [`Compiled`]: a schema that is ready for records, and what its registry says of it.
 
+use super::Rule;
 use super::evolution::Resolved;
 use crate::format::records::framing::SchemaJson;
 use dlog_schema::{Codec, Decoded, Forms, Frame, Schema, limits};
@@ -10,6 +11,7 @@ pub struct Compiled {
     /// `None` if the registry has told none.
     pub id: Option<u32>,
     pub codec: Codec,
+    pub rules: Vec<Rule>,
     /// One of the subjects that have it, if the registry has told any.
     pub(super) subject: Option<String>,
     /// [`Schemas::resolve`](super::Schemas::resolve) sets it.
@@ -20,7 +22,7 @@ impl Compiled {
     pub fn new(id: Option<u32>, schema: &Schema, proto_path: Option<PathBuf>) -> Result<Compiled, String> {
         let codec =
             Codec::new(schema, |name| import(proto_path.as_deref()?, name)).map_err(|error| error.to_string())?;
-        Ok(Compiled { id, codec, subject: None, resolved: OnceLock::new() })
+        Ok(Compiled { id, codec, rules: Vec::new(), subject: None, resolved: OnceLock::new() })
     }
 
     /// The JSON of a key or value as it was written.

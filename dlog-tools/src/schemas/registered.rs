@@ -60,6 +60,31 @@ pub struct Registered {
     schema_type: Option<String>,
     references: Option<Vec<Reference>>,
     pub(super) deleted: Option<bool>,
+    #[serde(rename = "ruleSet")]
+    rule_set: Option<RuleSet>,
+}
+
+/// The rules that Confluent's serializers apply to each record.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct RuleSet {
+    domain_rules: Option<Vec<Rule>>,
+    encoding_rules: Option<Vec<Rule>>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+pub struct Rule {
+    pub name: Option<String>,
+    #[serde(rename = "type")]
+    kind: Option<String>,
+    disabled: Option<bool>,
+}
+
+impl Rule {
+    /// Whether it encrypts fields, or the whole value.
+    pub fn encrypts(&self) -> bool {
+        self.kind.as_ref().is_some_and(|kind| kind.to_uppercase().starts_with("ENCRYPT"))
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, serde::Serialize)]
@@ -84,10 +109,16 @@ impl Registered {
         self.references.as_deref().unwrap_or_default()
     }
 
+    /// Those that aren't disabled.
+    pub(super) fn rules(&self) -> Vec<Rule> {
+        let all = self.rule_set.iter().flat_map(|set| [&set.domain_rules, &set.encoding_rules]).flatten().flatten();
+        all.filter(|rule| rule.disabled != Some(true)).cloned().collect()
+    }
+
     /// Whether both are one schema. Each registry spells it in its own way.
     pub(super) fn is_like(&self, other: &Registered) -> bool {
         let is_same = |kind: Kind| other.kind() == Ok(kind) && kind.is_same(&self.schema, &other.schema);
-        self.references() == other.references() && self.kind().is_ok_and(is_same)
+        self.references() == other.references() && self.rules() == other.rules() && self.kind().is_ok_and(is_same)
     }
 
     /// Its context and the rest of its subject, unless it is in the default context.

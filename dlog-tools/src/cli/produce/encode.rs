@@ -1,6 +1,7 @@
 //! [`Encoding`]: turns the JSON of keys and values into Avro, Protobuf or JSON Schema's framing.
 
 use crate::cli::{ClientArgs, schema};
+use crate::format::out;
 use crate::format::records::framing::{Part, SchemaJson, UsedSchemas};
 use crate::format::records::malformed;
 use crate::schemas::settings::RegistryArgs;
@@ -18,6 +19,7 @@ use tokio::runtime::Handle;
 const ENCODERS_MAX: usize = 1_000;
 
 #[derive(clap::Args, Debug)]
+#[command(group(clap::ArgGroup::new("schemas").args(["schema", "key_schema"]).multiple(true)))]
 pub struct EncodeArgs {
     /// Encode each line, which is JSON, with this schema of the registry: an id, SUBJECT for its
     /// newest version, or SUBJECT@VERSION
@@ -32,6 +34,9 @@ pub struct EncodeArgs {
     /// As --message, for keys
     #[arg(long, value_name = "NAME", requires = "key_schema")]
     key_message: Option<String>,
+    /// Lines are in Avro's own JSON, as avro-tools and kafka-avro-console-consumer print it
+    #[arg(long, requires = "schemas")]
+    avro_json: bool,
     #[command(flatten)]
     registry: RegistryArgs,
 }
@@ -65,7 +70,10 @@ impl EncodeArgs {
                 Some(subject) => subject,
                 None => return Ok(None),
             };
-            let encoder = schemas.compile(name).await?.and_then(|compiled| encoder(&compiled, message.as_deref()));
+            let encoder = schemas
+                .compile(name)
+                .await?
+                .and_then(|compiled| encoder(&compiled, message.as_deref(), self.avro_json));
             encoder.map(Some).map_err(anyhow::Error::msg).with_context(|| format!("can't use {flag}"))
         };
         let key = find("--key-schema", Part::Key, &self.key_schema, &self.key_message).await?;
@@ -81,9 +89,21 @@ impl EncodeArgs {
     }
 }
 
-fn encoder(compiled: &Compiled, message: Option<&str>) -> Result<Arc<Encoder>, String> {
+fn encoder(compiled: &Compiled, message: Option<&str>, takes_avro_json: bool) -> Result<Arc<Encoder>, String> {
     let id = compiled.id.ok_or("the registry tells no id of the schema")?;
-    compiled.codec.encoder(id, message).map(Arc::new).map_err(|error| error.to_string())
+    for rule in &compiled.rules {
+        let name = dlog_core::text::escape(rule.name.as_deref().unwrap_or_default());
+        if rule.encrypts() {
+            return Err(format!(
+                "the rule {name} of schema {id} encrypts data, which dlog would store in plain text; write with \
+                 Confluent's serializers, or copy records without --decode"
+            ));
+        }
+        out::note(format!("warning: the rule {name} of schema {id} is not applied"));
+    }
+    let mut encoder = compiled.codec.encoder(id, message).map_err(|error| error.to_string())?;
+    encoder.takes_avro_json = takes_avro_json;
+    Ok(Arc::new(encoder))
 }
 
 /// A part with its id, type and message.
@@ -119,7 +139,7 @@ impl Encoding {
 
     /// Encodes the parts that have a schema: that of their flag, or else the one that the record
     /// names. It may block, so it must not run on a thread of the runtime.
-    pub fn encode(&self, record: &mut Record, mut used: UsedSchemas) -> Result<(), String> {
+    pub fn encode(&self, record: &mut Record, mut used: UsedSchemas, has_quoted_key: bool) -> Result<(), String> {
         for (part, of_flag) in Part::BOTH.into_iter().zip([&self.key, &self.value]) {
             let Some(text) = part.of_mut(record).clone() else { continue };
             let named = used.of_mut(part).take();
@@ -132,7 +152,8 @@ impl Encoding {
             };
             let encoded = match part {
                 Part::Value => encode(&encoder, &text),
-                Part::Key => encode_key(&encoder, &text, named.is_some()).map_err(|why| format!("the key: {why}")),
+                Part::Key => encode_key(&encoder, &text, has_quoted_key || named.is_some())
+                    .map_err(|why| format!("the key: {why}")),
             };
             *part.of_mut(record) = Some(encoded?.into());
             // Readers would prefer the header to the id before the data.
@@ -160,7 +181,7 @@ impl Encoding {
         if named.len() >= ENCODERS_MAX {
             named.clear();
         }
-        Ok(Arc::clone(named.entry(naming).or_insert(encoder(&compiled, message.as_deref())?)))
+        Ok(Arc::clone(named.entry(naming).or_insert(encoder(&compiled, message.as_deref(), false)?)))
     }
 }
 
@@ -169,10 +190,10 @@ fn encode(encoder: &Encoder, json: &[u8]) -> Result<Vec<u8>, String> {
     encoder.encode(&value, json).map_err(|error| dlog_core::text::escape(&error.to_string()).into_owned())
 }
 
-/// A string is the key's own text, unless that `was_decoded` and so has its quotes.
-fn encode_key(encoder: &Encoder, text: &[u8], was_decoded: bool) -> Result<Vec<u8>, String> {
+/// A string is the key's own text, unless that `may_be_json`, as `--decode-key` prints it.
+fn encode_key(encoder: &Encoder, text: &[u8], may_be_json: bool) -> Result<Vec<u8>, String> {
     let is_json = || serde_json::from_slice::<Option<String>>(text).is_ok();
-    if !encoder.takes_string() || (was_decoded && is_json()) {
+    if !encoder.takes_string() || (may_be_json && is_json()) {
         return encode(encoder, text);
     }
     let text = str::from_utf8(text).map_err(|_| "it is not UTF-8")?;

@@ -94,7 +94,10 @@ impl LineFormat {
             false => (self.parse_value(line)?, UsedSchemas::default()),
         };
         if let Some(encoding) = &self.encoding {
-            encoding.encode(&mut line.record, used)?;
+            // A key from JSON has lost its quotes already.
+            let is_typed = matches!(self.key, KeySource::Fixed(_) | KeySource::Separator(_));
+            let is_quoted = is_typed && line.record.key.as_ref().is_some_and(|key| key.starts_with(b"\""));
+            encoding.encode(&mut line.record, used, is_quoted)?;
         }
         Ok(line)
     }

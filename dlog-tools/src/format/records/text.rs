@@ -6,7 +6,7 @@ use dlog_core::limits::MIB;
 /// The byte-order mark of UTF-8.
 const MARK: &[u8] = b"\xef\xbb\xbf";
 /// The first bytes of input that isn't plain text.
-const MAGIC_BYTES: [(&[u8], Encoded); 8] = [
+const MAGIC_BYTES: [(&[u8], Encoded); 9] = [
     (b"\xff\xfe", Encoded::Utf16),
     (b"\xfe\xff", Encoded::Utf16),
     (b"\x1f\x8b", Encoded::Gzip),
@@ -15,6 +15,7 @@ const MAGIC_BYTES: [(&[u8], Encoded); 8] = [
     (b"BZh91AY&SY", Encoded::Bzip2),
     (b"\x04\x22\x4d\x18", Encoded::Lz4),
     (b"PK\x03\x04", Encoded::Zip),
+    (b"Obj\x01", Encoded::Avro),
 ];
 /// The bytes by which UTF-16 without a mark is known, and after which no magic bytes are incomplete.
 const START_BYTES: usize = 10;
@@ -34,6 +35,7 @@ pub enum Encoded {
     Bzip2,
     Lz4,
     Zip,
+    Avro,
 }
 
 impl Encoded {
@@ -49,6 +51,7 @@ impl Encoded {
             Encoded::Bzip2 => ("bzip2 data", "bzip2 -dc"),
             Encoded::Lz4 => ("lz4 data", "lz4 -dc"),
             Encoded::Zip => ("a zip archive", "unzip -p"),
+            Encoded::Avro => ("an Avro file", "avro-tools tojson"),
         }
     }
 }
