@@ -32,6 +32,9 @@ pub enum Kind {
     Unsupported,
     /// The client has broken the rules of its protocol.
     Protocol,
+    UnknownStatement,
+    UnknownCursor,
+    UnknownSavepoint,
     Memory,
     Timeout,
     Cancelled,

@@ -57,9 +57,33 @@ class Sessions(Case):
             ("at::date = %s", "2025-03-29 +00", 24),
             ("at::date = any(%s)", [datetime.date(2025, 3, 29)], 24),
             ("id = any(%s)", [], 0),
+            ("_offset = any(%s)", [None, *range(20, 2000)], 4),
+            ("_offset <> all(%s)", [None, *range(20, 2000)], 0),
         ]:
             cursor = postgres.execute(f"select count(*) from t where {condition}", [value])
             self.assertEqual((cursor.description[0].name, cursor.fetchone()), ("count", (count,)), condition)
+
+    def test_parameters_keep_their_types_and_digits(self):
+        postgres = self.connect()
+        self.assertEqual(postgres.execute("select %t::text, %b::text", [Decimal("1.50")] * 2).fetchone(), ("1.50",) * 2)
+        for place in b"coalesce(id, $1)", b"substr('abc', $1)", b"case when id > 0 then id else $1 end":
+            postgres.pgconn.prepare(b"", b"select %s from t" % place)
+            self.assertEqual(postgres.pgconn.describe_prepared(b"").param_type(0), psycopg.postgres.types["int8"].oid)
+        most = "max(case when _offset > 0 then 9 else {} end)".format
+        query = f"select {most('%s')} a, {most(repr('10'))} b, {most(repr('none'))} c from t"
+        self.assertEqual(postgres.execute(query, ["10"]).fetchone(), (10, 10, "none"))
+        self.assertRaisesRegex(psycopg.DataError, "infinity", postgres.execute, "select at < %s from t", ["infinity"])
+
+    def test_a_savepoint_takes_settings_back_and_what_is_missing_has_its_code(self):
+        postgres = self.connect(autocommit=True)
+        postgres.execute("begin isolation level repeatable read; savepoint a; set time zone 'Asia/Tokyo'; savepoint b")
+        self.assertIn("isolates nothing", self.notices[0])
+        postgres.execute("set local time zone 'Europe/Berlin'")
+        for statement, zone in ("rollback to b", "Asia/Tokyo"), ("rollback to savepoint a", "UTC"), ("commit", "UTC"):
+            self.assertEqual(postgres.execute(statement).connection.execute("show timezone").fetchone(), (zone,))
+        self.assertRaises(psycopg.errors.InvalidSavepointSpecification, postgres.execute, "begin; release a")
+        self.assertRaises(psycopg.errors.InvalidCursorName, postgres.execute, "fetch 1 from none")
+        self.assertEqual(postgres.pgconn.exec_prepared(b"none", []).error_field(ord("C")), b"26000")
 
     def test_arrays_and_zero_bytes(self):
         postgres = self.connect()
@@ -72,7 +96,7 @@ class Sessions(Case):
 
     def test_copy_and_cursors(self):
         postgres = self.connect()
-        for options, types in [("", None), ("(format binary)", ["int8"])]:
+        for options, types in [("", None), ("(format binary)", ["int8"]), ('(format "binary")', ["int8"])]:
             with postgres.cursor().copy(f"copy (select _offset from t) to stdout {options}") as copy:
                 if types:
                     copy.set_types(types)

@@ -200,7 +200,9 @@ impl From<Error> for Status {
         let code = match kind {
             Kind::Login => Code::Unauthenticated,
             Kind::Permission => Code::PermissionDenied,
-            Kind::UnknownTopic => Code::NotFound,
+            Kind::UnknownTopic | Kind::UnknownStatement | Kind::UnknownCursor | Kind::UnknownSavepoint => {
+                Code::NotFound
+            }
             Kind::UnknownColumn | Kind::Syntax | Kind::Write | Kind::Misfit | Kind::Data | Kind::Protocol => {
                 Code::InvalidArgument
             }

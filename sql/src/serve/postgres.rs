@@ -8,6 +8,7 @@ mod copy;
 mod cursor;
 mod parameters;
 mod statement;
+mod transaction;
 mod values;
 mod wire;
 

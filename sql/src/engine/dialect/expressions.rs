@@ -2,7 +2,7 @@
 //! known.
 
 use super::names::last_word;
-use super::tree::{binary, call, null, number, refuse, string, take};
+use super::tree::{binary, call, has_expr, null, number, refuse, string, take};
 use crate::engine::text;
 use crate::error::{Kind, Result};
 use crate::records::numbers::{self, Exact};
@@ -97,13 +97,50 @@ pub fn rewrite(expr: Expr) -> Result<Expr> {
         Expr::Like { negated, any, expr, pattern, escape_char } => {
             Expr::Like { negated, any, expr: call("dlog_spelled", [*expr]).into(), pattern, escape_char }
         }
-        Expr::Substring { expr, substring_from, substring_for, .. } => {
-            let from = substring_from.map_or_else(|| number(1), |from| *from);
-            call("substr", [*expr, from].into_iter().chain(substring_for.map(|count| *count)))
+        Expr::Substring { expr, substring_from, substring_for, shorthand, .. } => {
+            substring(*expr, substring_from.map(|from| *from), substring_for.map(|count| *count), shorthand)
+        }
+        Expr::Case { case_token, end_token, operand, mut conditions, mut else_result } => {
+            type_branches(conditions.iter_mut().map(|when| &mut when.result).chain(else_result.as_deref_mut()));
+            Expr::Case { case_token, end_token, operand, conditions, else_result }
         }
         Expr::Function(function) => rewrite_call(function)?,
         other => other,
     })
+}
+
+fn substring(text: Expr, from: Option<Expr>, count: Option<Expr>, is_shorthand: bool) -> Expr {
+    // Only `substring(x from $1)` may have a pattern.
+    let has_numbers = is_shorthand || count.is_some();
+    let typed = |arg: Expr| match &arg {
+        Expr::Value(it) if has_numbers && matches!(it.value, Value::Placeholder(_)) => {
+            cast(arg, DataType::BigInt(None))
+        }
+        _ => arg,
+    };
+    call("substr", [text, typed(from.unwrap_or_else(|| number(1)))].into_iter().chain(count.map(typed)))
+}
+
+/// Lets a parameter or a quoted number take the type of another branch. DataFusion would make all
+/// of them text.
+fn type_branches<'a>(branches: impl Iterator<Item = &'a mut Expr>) {
+    let (mut untyped, mut typed) = (Vec::new(), None);
+    for branch in branches {
+        match if let Expr::Value(literal) = &*branch { Some(&literal.value) } else { None } {
+            Some(Value::SingleQuotedString(text)) if Exact::parse(text).is_none() => return,
+            Some(Value::SingleQuotedString(_) | Value::Placeholder(_)) => untyped.push(branch),
+            Some(Value::Null) => {}
+            // It is copied, so a nested one would double the statement at each level.
+            _ if typed.is_none() && !has_expr(&*branch, |part| matches!(part, Expr::Case { .. })) => {
+                typed = Some(&*branch)
+            }
+            _ => {}
+        }
+    }
+    let Some(typed) = typed else { return };
+    for branch in untyped {
+        *branch = call("dlog_branch", [take(branch), typed.clone()]);
+    }
 }
 
 fn rewrite_call(mut function: ast::Function) -> Result<Expr> {

@@ -39,6 +39,13 @@ impl Dialect {
         Ok(Some(match (name, args) {
             ("dlog_cast", [value, to]) => self.convert(value.clone(), &to.1)?,
             ("dlog_common", [value, other]) => self.widen(value, other)?,
+            ("dlog_branch", [value, other]) if other.1.is_numeric() => {
+                match udf::literal(&value.0).and_then(Exact::parse) {
+                    Some(exact) if !other.1.is_floating() => super::operators::literal(exact).0,
+                    _ => self.convert(value.clone(), &other.1)?,
+                }
+            }
+            ("dlog_branch", [value, _]) => value.0.clone(),
             ("dlog_in", [value, items @ ..]) => self.is_in(value, items)?,
             ("dlog_summand" | "dlog_real", [Typed(text, Utf8)]) => {
                 let error = Kind::Misfit.error(format!("{} is text, which has no sum or average", text.schema_name()));
@@ -103,8 +110,15 @@ impl Dialect {
             () if has(|kind| matches!(kind, Timestamp(..))) => Some(LOCAL),
             () => has(|kind| *kind == Date32).then_some(Date32),
         };
+        // The client is asked for a parameter in the type of the other arguments.
+        let number = args.iter().map(|arg| arg.1.clone()).find(DataType::is_numeric);
         let argument = |arg: Typed| match &arg.1 {
             _ if let Some(time) = &time => self.convert(arg, time),
+            Null if is_among(name, OF_ONE_TYPE)
+                && let Some(number) = &number =>
+            {
+                self.convert(arg, number)
+            }
             kind if kind.is_numeric() && is_among(name, "ln log log10 log2") => Ok(positive(plain(arg, &Float64))),
             Boolean if name.starts_with("concat") => Ok(udf::rows("to letter", vec![arg.0], &Utf8, |values| {
                 Ok(Some(if values[0] == true.into() { "t" } else { "f" }))

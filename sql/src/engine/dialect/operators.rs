@@ -22,6 +22,8 @@ use datafusion::sql::sqlparser::ast::BinaryOperator as Op;
 
 /// The largest integer up to which a double holds all.
 const EXACT_MAX: u64 = 1 << 53;
+/// DataFusion analyses the list of an `IN` in quadratic time, so a longer one is hidden in a call.
+const VISIBLE_ITEMS_MAX: usize = 1_000;
 /// The name of a call that makes a `double` from an exact result, with the digits that this can
 /// have.
 const INEXACT: &str = "to double";
@@ -82,15 +84,20 @@ impl Dialect {
     /// Whether `value` equals one of `items`.
     pub(super) fn is_in(&self, value: &Typed, items: &[Typed]) -> Result<Expr> {
         let value = Typed(json::without_warning(value.0.clone()), value.1.clone());
-        let pairs = items.iter().map(|item| self.align(value.clone(), item.clone())).collect::<Result<Vec<_>>>()?;
-        // The casts of a column differ only by their type, and DataFusion finds the widest again.
-        Ok(match pairs.first().map(|(first, _)| first.clone()) {
-            None => lit(false),
-            Some(first) if pairs.iter().all(|(own, _)| *own == first) => {
-                first.in_list(pairs.into_iter().map(|(_, item)| item).collect(), false)
+        // The value may be cast to another type for some of the items.
+        let mut lists: Vec<(Expr, Vec<Expr>)> = Vec::new();
+        for item in items {
+            let (own, item) = self.align(value.clone(), item.clone())?;
+            match lists.iter_mut().find(|(known, _)| *known == own) {
+                Some((_, list)) => list.push(item),
+                None => lists.push((own, vec![item])),
             }
-            Some(_) => pairs.into_iter().map(|(own, item)| own.eq(item)).fold(lit(false), Expr::or),
-        })
+        }
+        let any = lists.into_iter().map(|(own, list)| own.in_list(list, false)).reduce(Expr::or).unwrap_or(lit(false));
+        if items.len() <= VISIBLE_ITEMS_MAX {
+            return Ok(any);
+        }
+        Ok(udf::arrays("in", vec![any], &Boolean, |args| Ok(args[0].clone())))
     }
 
     /// The letters of UUIDs may have either case.
@@ -228,7 +235,7 @@ impl Dialect {
     }
 }
 
-fn literal(exact: Exact) -> Typed {
+pub(super) fn literal(exact: Exact) -> Typed {
     let value = match i64::try_from(exact.units) {
         Ok(whole) if exact.scale == 0 => ScalarValue::from(whole),
         _ => ScalarValue::Decimal128(Some(exact.units), exact.digits(), exact.scale as i8),

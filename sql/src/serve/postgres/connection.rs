@@ -3,6 +3,7 @@
 use super::cursor::Cursor;
 use super::parameters;
 use super::statement::{Command, CursorOptions, Fetch, Select, Statement};
+use super::transaction::Transaction;
 use super::values::Encoder;
 use super::wire::Wire;
 use crate::engine::settings::{Change, Settings, TIME_ZONE};
@@ -40,12 +41,6 @@ pub struct Connection<'a> {
     portals: HashMap<Option<String>, Portal>,
     /// A transaction isolates nothing, but keeps its portals.
     transaction: Option<Transaction>,
-}
-
-/// The settings that each end of a transaction leaves.
-struct Transaction {
-    at_commit: Settings,
-    at_rollback: Settings,
 }
 
 struct Prepared {
@@ -206,7 +201,8 @@ impl<'a> Connection<'a> {
     }
 
     async fn bind(&mut self, bind: Bind) -> Result<()> {
-        let prepared = self.prepared.get(&bind.statement_name).ok_or_else(|| unknown(&bind.statement_name))?;
+        let prepared =
+            self.prepared.get(&bind.statement_name).ok_or_else(|| unknown_statement(&bind.statement_name))?;
         let parameters = parameters::decode(&bind, &prepared.parameters, &self.session.settings.zone)?;
         // A cursor of this name may have been declared anew since.
         let schema = match &prepared.statement {
@@ -220,7 +216,7 @@ impl<'a> Connection<'a> {
 
     async fn describe(&mut self, Describe { target_type, name, .. }: Describe) -> Result<()> {
         let description = if target_type == TARGET_TYPE_BYTE_STATEMENT {
-            let prepared = self.prepared.get(&name).ok_or_else(|| unknown(&name))?;
+            let prepared = self.prepared.get(&name).ok_or_else(|| unknown_statement(&name))?;
             let oids = prepared.parameters.iter().map(Type::oid).collect();
             self.wire.send(Backend::ParameterDescription(ParameterDescription::new(oids))).await?;
             prepared
@@ -308,11 +304,30 @@ impl<'a> Connection<'a> {
         let zone = self.session.settings.get(TIME_ZONE)?.to_owned();
         let tag = match command {
             Command::Empty => return self.wire.send(Backend::EmptyQueryResponse(EmptyQueryResponse::new())).await,
-            Command::Begin => {
-                let now = &self.session.settings;
-                self.transaction
-                    .get_or_insert_with(|| Transaction { at_commit: now.clone(), at_rollback: now.clone() });
+            Command::Begin(is_isolated) => {
+                if *is_isolated {
+                    self.warnings.add("a transaction isolates nothing here: each statement sees the log anew".into());
+                }
+                self.transaction.get_or_insert_with(|| Transaction::begin(&self.session.settings));
                 "BEGIN"
+            }
+            Command::Savepoint(name) => {
+                if let Some(transaction) = &mut self.transaction {
+                    transaction.save(name, &self.session.settings);
+                }
+                "SAVEPOINT"
+            }
+            Command::Release(name) => {
+                if let Some(transaction) = &mut self.transaction {
+                    transaction.release(name)?;
+                }
+                "RELEASE"
+            }
+            Command::RollbackTo(name) => {
+                if let Some(transaction) = &mut self.transaction {
+                    self.session.settings = transaction.roll_back_to(name)?;
+                }
+                "ROLLBACK"
             }
             Command::Commit => self.end(|ended| ended.at_commit, "COMMIT"),
             Command::Rollback => self.end(|ended| ended.at_rollback, "ROLLBACK"),
@@ -393,6 +408,9 @@ fn insert<T>(named: &mut HashMap<Option<String>, T>, name: Option<String>, value
 }
 
 fn unknown(name: &Option<String>) -> crate::error::Error {
-    Kind::Protocol
-        .error(format!("there is no prepared statement, portal or cursor {:?}", name.as_deref().unwrap_or_default()))
+    Kind::UnknownCursor.error(format!("there is no portal or cursor {:?}", name.as_deref().unwrap_or_default()))
+}
+
+fn unknown_statement(name: &Option<String>) -> crate::error::Error {
+    Kind::UnknownStatement.error(format!("there is no prepared statement {:?}", name.as_deref().unwrap_or_default()))
 }

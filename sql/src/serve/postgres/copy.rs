@@ -52,7 +52,7 @@ impl Copy {
                 Token::SingleQuotedString(text) | Token::EscapedStringLiteral(text) => Some(text),
                 _ => None,
             };
-            match (option, word.trim_matches('\''), text) {
+            match (option, word.trim_matches(['\'', '"']), text) {
                 ("delimiter", _, Some(text)) if text.len() == 1 => copy.delimiter = text.bytes().next(),
                 ("null", _, Some(text)) => copy.null = Some(text.clone()),
                 ("header", "false" | "off" | "0", _) => copy.has_header = false,

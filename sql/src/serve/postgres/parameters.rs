@@ -5,7 +5,7 @@ use crate::engine::dialect::parse_interval;
 use crate::engine::system::types;
 use crate::engine::text;
 use crate::error::{Kind, Result};
-use crate::records::numbers::Exact;
+use crate::records::numbers::{DIGITS_MAX, Exact};
 use crate::records::times::{self, DAY, Written, Zone};
 use bytes::Buf;
 use datafusion::arrow::datatypes::DataType;
@@ -14,6 +14,9 @@ use pgwire::api::Type;
 use pgwire::messages::extendedquery::Bind;
 use pgwire::types::FromSqlText;
 use pgwire::types::format::FormatOptions;
+
+/// With a larger scale, a parameter's last zeros would take the digits that arithmetic needs.
+const ZEROS_SCALE_MAX: u8 = 12;
 
 /// The type that a parameter has in a statement. A `numeric` later gets the digits of its value.
 pub fn arrow_type(postgres: &Type, zone: &Zone) -> DataType {
@@ -43,7 +46,9 @@ pub fn decode(bind: &Bind, types: &[Type], zone: &Zone) -> Result<Vec<ScalarValu
     let are_binary = values::are_binary(&bind.parameter_format_codes, needed)?;
     let one = |place: usize| {
         let value = value(bind.parameters[place].as_deref(), &types[place], are_binary[place], zone);
-        value.ok_or_else(|| Kind::Misfit.error(format!("can't read ${} as {}", place + 1, types[place])))
+        let is_time = [Type::DATE, Type::TIMESTAMP, Type::TIMESTAMPTZ].contains(&types[place]);
+        let hint = if is_time { "; it is invalid, or infinity, which is not supported" } else { "" };
+        value.ok_or_else(|| Kind::Misfit.error(format!("can't read ${} as {}{hint}", place + 1, types[place])))
     };
     (0..needed).map(one).collect()
 }
@@ -63,7 +68,19 @@ fn value(bytes: Option<&[u8]>, postgres: &Type, is_binary: bool, zone: &Zone) ->
     if *postgres != Type::NUMERIC {
         return value.cast_to(&arrow_type(postgres, zone)).ok();
     }
-    let exact = Exact::parse(value.try_as_str()??.trim())?;
+    let text = value.try_as_str()??.trim();
+    let mut exact = Exact::parse(text)?;
+    // As in PostgreSQL, 1.50 keeps its zero. The binary form has its scale in the fourth number.
+    let scale = if is_binary {
+        usize::from((&bytes[6..]).get_u16())
+    } else {
+        text.split_once('.').filter(|(_, digits)| !digits.contains(['e', 'E'])).map_or(0, |(_, digits)| digits.len())
+    };
+    if let Ok(scale @ ..=ZEROS_SCALE_MAX) = u8::try_from(scale)
+        && let Some(units) = exact.in_decimal(DIGITS_MAX, scale)
+    {
+        exact = Exact { units, scale };
+    }
     Some(ScalarValue::Decimal128(Some(exact.units), exact.digits(), exact.scale as i8))
 }
 

@@ -34,9 +34,13 @@ pub enum Statement {
 #[derive(Clone)]
 pub enum Command {
     Empty,
-    Begin,
+    /// With whether it asks for more than `READ COMMITTED`.
+    Begin(bool),
     Commit,
     Rollback,
+    Savepoint(Option<String>),
+    Release(Option<String>),
+    RollbackTo(Option<String>),
     /// With its tag.
     Set(Change, &'static str),
     /// Of one prepared statement, or of all.
@@ -80,7 +84,9 @@ impl Statement {
         let words = Vec::from_iter(all.lower.iter().map(String::as_str));
         let last_name = || all.name(words.len() - 1);
         Ok(Statement::Command(match words[..] {
-            ["begin", ..] | ["start", "transaction", ..] => Command::Begin,
+            ["begin", ..] | ["start", "transaction", ..] => {
+                Command::Begin(all.has_any(&["serializable", "repeatable"]))
+            }
             ["commit" | "end", ..] => Command::Commit,
             ["rollback" | "abort", ..] if !words.contains(&"to") => Command::Rollback,
             ["deallocate", .., "all"] => Command::Deallocate(None),
@@ -93,7 +99,10 @@ impl Statement {
             {
                 Command::Ignored("SET".into())
             }
-            [tag @ ("savepoint" | "release" | "rollback" | "unlisten"), _, ..] => Command::Ignored(tag.to_uppercase()),
+            ["savepoint", _, ..] => Command::Savepoint(last_name()),
+            ["release", _, ..] => Command::Release(last_name()),
+            ["rollback", _, ..] => Command::RollbackTo(last_name()),
+            ["unlisten", _, ..] => Command::Ignored("UNLISTEN".into()),
             [verb, ..] if let Some(change) = Change::parse(sql) => {
                 Command::Set(change, if verb == "set" { "SET" } else { "RESET" })
             }
