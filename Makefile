@@ -126,9 +126,10 @@ sql-test: build sql ## test SQL with DuckDB, psql, psycopg and pyarrow (DLOG_FLI
 kafka: build ## run the long Kafka tests with Java clients (downloads them)
 	@scripts/kafka.sh
 
-integrations: build ## test with syslog-ng and Karapace (needs both, nginx and DLOG_KARAPACE)
+integrations: build ## test with syslog-ng, Karapace and Confluent's Java (see tests/interop/README.md)
 	@scripts/interop.sh long_syslog.py
 	@scripts/interop.sh long_karapace.py
+	@scripts/interop.sh test_schemas_java.py
 
 console: build ## test the web console in a browser, and validate openapi.json
 	@scripts/interop.sh --console
