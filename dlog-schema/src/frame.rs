@@ -27,6 +27,8 @@ pub struct Frame<'a> {
     pub id: SchemaId,
     /// What follows the id, if that is in a header. Protobuf's path to the message is there then.
     pub(crate) in_header: Option<&'a [u8]>,
+    /// The Protobuf message, if no path has to say it.
+    pub(crate) message: Option<&'a str>,
     pub(crate) data: &'a [u8],
 }
 
@@ -38,9 +40,14 @@ impl<'a> Frame<'a> {
             Some((SchemaId::Guid(u128::from_be_bytes(*guid)), rest))
         };
         match header.and_then(|header| number(header).or_else(|| guid(header))) {
-            Some((id, rest)) => Some(Frame { id, in_header: Some(rest), data: bytes }),
-            None => number(bytes).map(|(id, data)| Frame { id, in_header: None, data }),
+            Some((id, rest)) => Some(Frame { id, in_header: Some(rest), message: None, data: bytes }),
+            None => number(bytes).map(|(id, data)| Frame { id, in_header: None, message: None, data }),
         }
+    }
+
+    /// Data without a frame of its own. `message` is by default the first.
+    pub fn bare(data: &'a [u8], message: Option<&'a str>) -> Frame<'a> {
+        Frame { id: SchemaId::Number(0), in_header: Some(&[]), message, data }
     }
 
     /// Whether it is probably Avro or Protobuf, and neither JSON nor other bytes that begin with a

@@ -190,21 +190,47 @@ impl Codec {
         }
     }
 
+    /// The bytes that name a Protobuf message, by default the first. Other schemas have none.
+    ///
+    /// # Errors
+    /// If there is no such message.
+    pub fn path(&self, message: Option<&str>) -> Result<Vec<u8>> {
+        let mut path = Vec::new();
+        match (&self.0, message) {
+            (Compiled::Protobuf(file), _) => file.write_path(file.message(message)?, &mut path),
+            (_, Some(_)) => return Err(Error::new("only a Protobuf schema has messages")),
+            (_, None) => {}
+        }
+        Ok(path)
+    }
+
+    /// Checks what a registry asks of a new schema, although its records could be read without.
+    ///
+    /// # Errors
+    /// For an invalid name, default or keyword, and for a missing import.
+    pub fn check_new(&self) -> Result<()> {
+        match &self.0 {
+            Compiled::Avro(avro) => avro.check_new(),
+            Compiled::Protobuf(file) => match file.missing.first() {
+                Some(name) => {
+                    Err(Error::new(format!("the schema imports {name:.200}, which is none of its references")))
+                }
+                None => Ok(()),
+            },
+            Compiled::Json(schema) => json::Validator::new(schema).map(drop),
+        }
+    }
+
     /// Writes records with this id. `message` is by default the first.
     ///
     /// # Errors
     /// If there is no such message, or a JSON Schema is invalid.
     pub fn encoder(&self, id: u32, message: Option<&str>) -> Result<Encoder> {
-        let mut prefix = frame::prefix(id);
-        let format = match (&self.0, message) {
-            (Compiled::Protobuf(file), _) => {
-                let message = file.message(message)?;
-                file.write_path(message, &mut prefix);
-                Format::Protobuf(Arc::clone(file), message)
-            }
-            (_, Some(_)) => return Err(Error::new("only a Protobuf schema has messages")),
-            (Compiled::Avro(avro), None) => Format::Avro(Arc::clone(avro)),
-            (Compiled::Json(schema), None) => Format::Json(json::Validator::new(schema)?),
+        let prefix = [frame::prefix(id), self.path(message)?].concat();
+        let format = match &self.0 {
+            Compiled::Protobuf(file) => Format::Protobuf(Arc::clone(file), file.message(message)?),
+            Compiled::Avro(avro) => Format::Avro(Arc::clone(avro)),
+            Compiled::Json(schema) => Format::Json(json::Validator::new(schema)?),
         };
         Ok(Encoder { prefix, format, takes_avro_json: false })
     }

@@ -31,6 +31,8 @@ pub struct Protobuf {
     named: BTreeMap<Arc<str>, Id>,
     /// The messages at the top level of the file itself.
     roots: Vec<Id>,
+    /// The imports that weren't found, and that no field needs.
+    pub missing: Vec<String>,
     pub conflict: Option<String>,
 }
 

@@ -56,7 +56,7 @@ enum Command {
     Consume(consume::ConsumeArgs),
     /// Query topics with SQL, serve them to SQL clients, or export them to Parquet
     Sql(Box<sql::SqlArgs>),
-    /// Show the Avro, Protobuf and JSON schemas of a schema registry
+    /// Add and show the schemas of Avro, Protobuf and JSON Schema
     #[command(subcommand)]
     Schema(schema::SchemaCommand),
     /// Show the start and end offsets of each partition

@@ -2,8 +2,10 @@
 //! [`Registry`] is shared by a process. Each command, statement or request looks at it through its
 //! own [`Schemas`], and so with its caller's permissions.
 
+pub mod adding;
 mod compiled;
 pub mod evolution;
+pub mod file;
 mod registered;
 pub mod settings;
 mod topic;
@@ -129,6 +131,10 @@ struct Cache {
 }
 
 impl Schemas {
+    pub fn is_topic(&self) -> bool {
+        self.registry.is_topic()
+    }
+
     fn cache(&self) -> MutexGuard<'_, Cache> {
         self.cache.lock().expect("no holder panics")
     }

@@ -9,7 +9,7 @@ import urllib.request
 import serializers
 from confluent_kafka.schema_registry import Schema, SchemaRegistryClient
 from nodes import Nodes, dlog, free_ports, until
-from registry import avro
+from registry import EVOLVED, avro
 
 KARAPACE = os.environ.get("DLOG_KARAPACE")
 
@@ -98,3 +98,24 @@ class Karapace(unittest.TestCase):
                 copy(other.servers)
                 self.assertEqual(self.output(other, topics, "topic:_schemas"), wanted)
                 self.assertEqual(self.output(other, topics, self.registry(other)), wanted)
+
+    def test_it_takes_over_what_schema_add_has_written(self):
+        nodes = self.cluster()
+
+        def add(subject, text, *flags):
+            return json.loads(
+                dlog(nodes.servers, "schema", "add", subject, "-", "-o", "json", *flags, stdin=text.encode())
+            )
+
+        whole = 'syntax = "proto3"; import "o.proto"; message Whole { O o = 1; }'
+        schemas = [(kind, text) for kind, versions in EVOLVED.items() for text in versions]
+        schemas += [("again", EVOLVED["AVRO"][0]), ("json", '{"type": "object"}')]
+        schemas += [("whole", whole, "--reference", "o.proto=PROTOBUF@1")]
+        added = [add(*schema) for schema in schemas]
+        self.assertEqual([one["id"] for one in added], [1, 2, 3, 4, 1, 5, 6])
+        by_url = "--schema-registry", self.registry(nodes)
+        self.assertEqual([add(*schema, *by_url) for schema in schemas], [one | {"added": False} for one in added])
+        newest = add("next", avro("Next"), *by_url)
+        self.assertEqual((newest["id"], newest["version"]), (7, 1))
+        self.assertRaisesRegex(AssertionError, "refuses it", add, "AVRO", avro("O", other="int"), *by_url)
+        self.assertRaisesRegex(AssertionError, "ended with 11", add, "late", avro("Late"))

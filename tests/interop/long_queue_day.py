@@ -32,7 +32,9 @@ class Day(unittest.TestCase):
             old.terminate()
         work = [nodes.DLOG, "queue", "work", "q", "--follow", "--jobs", "100", "--server", self.nodes.servers]
         for _ in range(2):
-            worker = subprocess.Popen([*work, "--", "sh", "-c", SCRIPT], cwd=self.nodes.folder, stderr=subprocess.DEVNULL)
+            worker = subprocess.Popen(
+                [*work, "--", "sh", "-c", SCRIPT], cwd=self.nodes.folder, stderr=subprocess.DEVNULL
+            )
             self.addCleanup(worker.wait)
             self.addCleanup(worker.kill)
             self.workers.append(worker)

@@ -96,7 +96,12 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def do_POST(self):
         body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
         kind, references = body.get("schemaType") or "AVRO", body.get("references") or ()
-        self.answer(self.server.register(self.parts()[1], body["schema"], kind, references))
+        if self.parts()[1] in self.server.frozen:
+            return self.answer({"error_code": 409, "message": "it is incompatible"}, 409)
+        if self.parts()[2:] != ["versions"]:
+            own = [one for one in self.server.versions if one["subject"] == self.parts()[1]]
+            return self.answer(next((one for one in own if one["schema"] == body["schema"]), None))
+        return self.answer(self.server.register(self.parts()[1], body["schema"], kind, references))
 
     def do_GET(self):
         registry = self.server
@@ -125,6 +130,8 @@ class Registry(http.server.ThreadingHTTPServer):
     def __init__(self, servers, tls=None):
         super().__init__(("127.0.0.1", 0), Handler)
         self.servers, self.versions, self.asked, self.login, self.failures = servers, [], [], None, []
+        # The subjects that take no further version.
+        self.frozen = set()
         if tls:
             self.socket = tls.wrap_socket(self.socket, server_side=True)
         self.url = f"{'https' if tls else 'http'}://127.0.0.1:{self.server_port}"

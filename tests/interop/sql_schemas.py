@@ -90,8 +90,16 @@ class Types(Decoding):
         self.register("hours", 11, HOURLY)
         self.topic("hours", HOURS, produce="--schema 11")
         counts = {"loc > date '2024-03-02'": 23, "tm >= '9:00'": 15, "tm <= '12:00'": 13, "d = '2024-3-2'": 24}
-        counts |= {"b = 'abc'": 24, "n > '10'": 23, "oracle < '2'": 2, f"id = '{UUID.upper()}'": 24, "f = 1234567936": 24}
-        query = "select " + ", ".join(f"count(*) filter (where {it}) c{at}" for at, it in enumerate(counts)) + " from hours"
+        counts |= {
+            "b = 'abc'": 24,
+            "n > '10'": 23,
+            "oracle < '2'": 2,
+            f"id = '{UUID.upper()}'": 24,
+            "f = 1234567936": 24,
+        }
+        query = (
+            "select " + ", ".join(f"count(*) filter (where {it}) c{at}" for at, it in enumerate(counts)) + " from hours"
+        )
         self.assertEqual(self.rows(query, "--decode --typed"), [tuple(counts.values())])
         self.assertEqual(self.dlog("sql --decode", query)[1].count("--typed makes it"), 6)
         self.assertEqual(self.dlog("sql --decode", "select d from hours")[1].count("warning"), 0)

@@ -133,7 +133,7 @@ class Lines(unittest.TestCase):
         REGISTRY.register("printed-key", '"string"')
         run("produce printed --key-schema printed-key --key-separator :", stdin='"abc":1\nabc:2\nnull:3')
         self.assertEqual(run("consume printed --decode-key -f %k")[0], '"abc""abc""null"')
-        self.assertIn("an Avro file", run("produce printed", stdin=b"Obj\x01\x04\x14avro.codec\n", code=1)[1])
+        self.assertIn("an Avro file", run("produce printed", stdin=b"Obj\x01\x04\x14avro.codec\n", code=2)[1])
 
     def test_contradictions_are_usage_errors_that_show_no_password(self):
         for line in [
@@ -223,6 +223,59 @@ class Registries(unittest.TestCase):
         run("topic create _other")
         REGISTRY.register("any", '"int"')
         self.assertIn("without _schemas", run("cluster backup saved --topic _other")[1])
+
+
+class Files(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        order = avro("Order", n="long", item="string")
+        files = {
+            "order.avsc": order,
+            "saved.json": "\ufeff" + json.dumps(json.loads(order), indent=2, sort_keys=True).replace("\n", "\r\n"),
+            "dashed.avsc": avro("my-order"),
+            "part.proto": 'syntax = "proto3"; message Part { int32 n = 1; }',
+            "whole.proto": 'syntax = "proto3"; import "part.proto"; message A {} message Whole { Part p = 2; }',
+            "rules.json": '{"type": "object"}',
+        }
+        for name, text in files.items():
+            (CLUSTER.folder / name).write_text(text)
+
+    def test_the_advice_leads_from_a_file_to_its_first_record(self):
+        for topic, source in ("first", "topic:added"), ("second", REGISTRY.url):
+            at, line = ("--schema-registry", source), '{"n":1,"item":"tea"}\n'
+            add = run(f"produce {topic} --schema ./order.avsc", *at, code=1)[1].split("`dlog ")[1].split("`")[0]
+            self.assertIn("added version 1", run(add, *at)[0])
+            self.assertIn("unchanged version 1", run(add, *at)[0])
+            run(f"produce {topic} --schema {topic}-value", *at, stdin=line)
+            run("schema add part part.proto", *at)
+            run("schema add whole whole.proto --reference part.proto=part", *at)
+            run(f"produce {topic} --schema whole --message Whole", *at, stdin='{"p":{}}')
+            self.assertEqual(run(f"consume {topic} --decode", *at)[0], line + '{"p":{"n":0}}\n')
+            self.assertIn("json schema", run("schema add rules rules.json", *at)[0])
+        self.assertIn("unchanged", run("schema add first-value saved.json --schema-registry topic:added")[0])
+        self.assertIn('"cleanup.policy":"compact"', run("topic describe added -o json")[0])
+        REGISTRY.frozen.add("frozen")
+        self.assertIn("incompatible", run("schema add frozen order.avsc --schema-registry", REGISTRY.url, code=1)[1])
+
+    def test_nothing_is_added_that_a_registry_would_refuse_or_whose_id_may_be_taken(self):
+        for file, why in ("dashed.avsc", "no name in Avro"), ("whole.proto", "--reference"), ("none", "can't read"):
+            self.assertIn(why, run(f"schema add s {file} --schema-registry topic:unmade", code=1)[1])
+        run("topic describe unmade", code=1)
+        run("topic create trimmed --partitions 1")
+        run("topic create split --partitions 2")
+        run("schema add s order.avsc --schema-registry topic:trimmed")
+        run("topic trim trimmed --to 1 --yes")
+        for topic, why in ("trimmed", "lost records"), ("split", "several partitions"):
+            self.assertIn(why, run(f"schema add s part.proto --schema-registry topic:{topic}", code=11)[1])
+
+    def test_records_without_a_frame_are_read_by_a_file(self):
+        run("produce bare.avro", stdin=b"\0\x06tea\n\x04\x06pot")
+        self.assertEqual(run("consume bare.avro --schema order.avsc --where /n<1"), ('{"n":0,"item":"tea"}\n', ""))
+        run("produce bare.protobuf", stdin=b"\x12\x02\x08\x07")
+        write_framed("bare.protobuf", (REGISTRY.register("bare", '"int"')["id"], b"\x02"))
+        line = "consume bare.protobuf --schema whole.proto --message Whole --typed"
+        self.assertIn("--decode", run(line, code=1)[1])
+        self.assertEqual(run(line, "--decode")[0], '{"p":{"n":7}}\n1\n')
 
 
 class Conditions(unittest.TestCase):

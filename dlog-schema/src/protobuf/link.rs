@@ -43,7 +43,7 @@ pub fn link(files: &Files) -> Result<Protobuf> {
         linker.extend((file, &Arc::clone(&linker.table.messages[id].name)), &proto.extension)?;
     }
     linker.table.messages.iter_mut().try_for_each(finish)?;
-    Ok(linker.table)
+    Ok(Protobuf { missing: files.missing.clone(), ..linker.table })
 }
 
 fn visible_from(files: &[File], file: usize) -> BTreeSet<usize> {

@@ -12,6 +12,9 @@ use crate::{Decoded, Forms, Frame, varint};
 impl Protobuf {
     pub fn decode(&self, frame: &Frame<'_>, forms: Forms) -> Result<Decoded> {
         let mut data = frame.data;
+        if frame.message.is_some() {
+            return decode(self, self.message(frame.message)?, data, forms);
+        }
         let path = match frame.in_header {
             Some([]) => vec![0],
             Some(mut header) => read_path(&mut header)?,

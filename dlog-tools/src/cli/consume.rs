@@ -16,7 +16,7 @@ use crate::format::{out, units};
 use crate::schemas::Registry;
 use crate::schemas::settings::DecodeArgs;
 use anyhow::Context as _;
-use decode::Decoder;
+use decode::{Decoder, FileSchema};
 use decrypt::DecryptArgs;
 use dlog_client::Selection;
 use dlog_client::encryption::Decryption;
@@ -25,6 +25,7 @@ use dlog_core::TopicName;
 use printer::Printer;
 use source::Source;
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 use tokio_util::sync::CancellationToken;
 
 #[derive(clap::Args, Debug)]
@@ -98,6 +99,13 @@ pub struct ConsumeArgs {
     decrypt: DecryptArgs,
     #[command(flatten)]
     decode: DecodeArgs,
+    /// Decode values that have no schema id by the schema in this .avsc or .proto file. It needs no
+    /// registry
+    #[arg(long, value_name = "FILE", group = "decoding", conflicts_with = "no_values")]
+    schema: Option<PathBuf>,
+    /// The full name of the Protobuf message [default: the file's first]
+    #[arg(long, value_name = "NAME", requires = "schema")]
+    message: Option<String>,
     #[command(flatten)]
     client: ClientArgs,
     #[command(flatten)]
@@ -185,7 +193,9 @@ impl ConsumeArgs {
             out::note(format!("warning: {doubt}"));
         }
         Ok(match self.decrypt.read()? {
-            decryption if !self.decode.parts().is_empty() => (Selection::default(), decryption, Some(filter)),
+            decryption if !self.decode.parts().is_empty() || self.schema.is_some() => {
+                (Selection::default(), decryption, Some(filter))
+            }
             Some(decryption) => (Selection::default(), Some(decryption.filter(filter)), None),
             None if self.no_values => (Selection::new(filter).without_values(), None, None),
             None => (Selection::new(filter), None, None),
@@ -207,6 +217,9 @@ pub fn run(args: ConsumeArgs) -> anyhow::Result<Exit> {
     let format = args.format()?;
     let (selection, decryption, filter) = args.reading()?;
     let registry = filter.as_ref().map(|_| args.decode.registry.read(args.client.timeout())).transpose()?;
+    let registry = registry.map(Registry::new);
+    let file = args.schema.as_deref().zip(registry.as_deref());
+    let file = file.map(|(path, registry)| FileSchema::read(path, args.message.clone(), registry)).transpose()?;
     runtime::run(async move {
         let stop = CancellationToken::new();
         let interrupted = stop.clone();
@@ -239,8 +252,9 @@ pub fn run(args: ConsumeArgs) -> anyhow::Result<Exit> {
         };
         printer::warn(&mut consumer);
         let patience = (!args.follow).then(|| args.client.timeout());
-        let schemas = registry.map(|config| schema::open(&Registry::new(config), &client, patience));
-        let mut decoder = schemas.zip(filter).map(|(schemas, filter)| Decoder::new(&args.decode, schemas, &filter));
+        let schemas = registry.map(|registry| schema::open(&registry, &client, patience));
+        let mut decoder =
+            schemas.zip(filter).map(|(schemas, filter)| Decoder::new(&args.decode, schemas, file, &filter));
         let mut printer = Printer::new(format, selection, std::io::stdout(), args.count.unwrap_or(u64::MAX));
         printer.hints_at_decoding = !args.decode.decode && !args.no_values && !has_doubted;
         let result = printer.print_all(&mut consumer, decoder.as_mut(), &stop).await;

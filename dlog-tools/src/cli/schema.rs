@@ -1,4 +1,6 @@
-//! `dlog schema`: shows what a schema registry has.
+//! `dlog schema`: shows what a schema registry has, and adds to it.
+
+mod add;
 
 use super::{ClientArgs, Output, runtime};
 use crate::format::exit::Exit;
@@ -12,6 +14,8 @@ use std::time::Duration;
 
 #[derive(clap::Subcommand, Debug)]
 pub enum SchemaCommand {
+    /// Add the schema in a file to a subject, unless it is there already
+    Add(add::AddArgs),
     /// List the registry's subjects
     List(SchemaArgs),
     /// Print a schema
@@ -38,6 +42,7 @@ pub struct SchemaArgs {
 
 pub fn run(command: SchemaCommand) -> anyhow::Result<Exit> {
     match command {
+        SchemaCommand::Add(args) => add::run(args),
         SchemaCommand::List(args) => runtime::run_until_interrupted(list(args)),
         SchemaCommand::Show { schema, args } => runtime::run_until_interrupted(show(schema, args)),
         SchemaCommand::DecodePiped => crate::http::decode_piped().map(|()| Exit::Done),

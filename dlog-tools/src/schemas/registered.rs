@@ -1,8 +1,9 @@
 //! How registries name a schema, and how they write one.
 
 use crate::format::records::framing::Part;
-use dlog_schema::{Kind, SchemaId};
+use dlog_schema::{Kind, Schema, SchemaId};
 use serde::Deserialize;
+use serde_json::{Value, json};
 use std::fmt;
 use std::str::FromStr;
 
@@ -90,12 +91,37 @@ impl Rule {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, serde::Serialize)]
 pub struct Reference {
     pub(super) name: String,
-    subject: String,
+    pub(super) subject: String,
     /// -1 stands for the newest.
-    version: i64,
+    pub(super) version: i64,
 }
 
 impl Registered {
+    /// One that is still to be added.
+    pub(super) fn new(subject: &str, Schema { kind, text, .. }: Schema, references: Vec<Reference>) -> Registered {
+        Registered {
+            id: None,
+            subject: Some(subject.to_owned()),
+            version: None,
+            schema: text,
+            schema_type: (kind != Kind::Avro).then(|| kind.name().to_uppercase()),
+            references: (!references.is_empty()).then_some(references),
+            deleted: None,
+            rule_set: None,
+        }
+    }
+
+    /// Adds the schema to an object. As registries do, it leaves out what has its default.
+    pub(super) fn write_members(&self, object: &mut Value) {
+        if let Some(kind) = &self.schema_type {
+            object["schemaType"] = json!(kind);
+        }
+        if let Some(references) = &self.references {
+            object["references"] = json!(references);
+        }
+        object["schema"] = json!(self.schema);
+    }
+
     pub fn kind(&self) -> Result<Kind, String> {
         match self.schema_type.as_deref() {
             None | Some("AVRO") => Ok(Kind::Avro),

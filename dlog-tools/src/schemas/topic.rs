@@ -1,5 +1,7 @@
 //! [`SchemaTopic`]: a registry's state, read from the topic in which it keeps its changes.
 
+mod adding;
+
 use super::{Cause, Name, Registered, RegistryError};
 use dlog_client::{Client, ConsumedRecord, ConsumerOptions, ErrorCode, Offset, OnGap, ReadLevel};
 use dlog_core::limits::MIB;
@@ -33,6 +35,8 @@ struct State {
     bytes: usize,
     /// Whether a record isn't at the offset that Redpanda has written into its key.
     has_moved_records: bool,
+    /// Whether a record isn't from `dlog schema add`.
+    has_other_writer: bool,
     /// The last version whose record isn't what a registry writes, and why.
     unreadable: Option<((String, u32), String)>,
 }
@@ -54,6 +58,7 @@ struct Key {
 
 impl State {
     fn apply(&mut self, ConsumedRecord { offset, record, .. }: &ConsumedRecord) {
+        self.has_other_writer |= record.headers.iter().all(|header| header.key != adding::HEADER);
         let Some(key) = record.key.as_deref().and_then(|key| serde_json::from_slice::<Key>(key).ok()) else { return };
         // Redpanda discards a write that another one has overtaken.
         if record.value.is_some() && key.seq.is_some_and(|seq| seq != offset.0) {
@@ -172,7 +177,8 @@ impl SchemaTopic {
         let name = &self.name;
         match error.code() {
             ErrorCode::UnknownTopic => Cause::MissingTopic.error(format!(
-                "there is no topic {name} with schemas\nnext: --schema-registry takes another topic:NAME, or a URL"
+                "there is no topic {name} with schemas\nnext: `dlog schema add` creates it; --schema-registry takes \
+                 another topic:NAME, or a URL"
             )),
             ErrorCode::PermissionDenied => {
                 let user = client.security().who_am_i().await.map_or_else(|_| "USER".to_owned(), |me| me.user);

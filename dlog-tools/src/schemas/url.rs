@@ -1,14 +1,16 @@
-//! [`Api`]: the REST API of Confluent's schema registry, which the others have too. It only reads.
+//! [`Api`]: the REST API of Confluent's schema registry, which the others have too.
 
+use super::adding::Added;
 use super::settings::Endpoint;
 use super::{Answer, Cause, Name, Registered, RegistryError};
 use dlog_core::limits::MIB;
 use dlog_protocol::tls::refused_certificate;
 use dlog_schema::SchemaId;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use reqwest::header::{ACCEPT, AUTHORIZATION};
-use reqwest::{Client, StatusCode, redirect};
+use reqwest::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
+use reqwest::{Client, Response, StatusCode, redirect};
 use serde::de::{DeserializeOwned, IgnoredAny};
+use serde_json::{Value, json};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +20,14 @@ use tokio::sync::OnceCell;
 pub const UNKNOWN_FOR: Duration = Duration::from_secs(10);
 /// Room for the largest schema with its escapes, or for a long list of subjects.
 const ANSWER_BYTES_MAX: usize = 32 * MIB;
+const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
+
+#[derive(serde::Deserialize)]
+struct Placed {
+    id: u32,
+    version: Option<u32>,
+}
 
 pub struct Api {
     endpoint: Endpoint,
@@ -77,6 +86,33 @@ impl Api {
         Ok(subjects)
     }
 
+    /// Registers a schema, unless the subject has it. The registry judges its compatibility.
+    pub async fn add(&self, subject: &str, new: &Registered) -> Result<Added, RegistryError> {
+        let (path, mut body) = (format!("subjects/{}", utf8_percent_encode(subject, ESCAPED)), json!({}));
+        new.write_members(&mut body);
+        // Whatever makes this fail, the registration says it better.
+        let look_up = || async { self.read::<Placed>(self.send(&path, Some(&body)).await.ok()?).await.ok()? };
+        if let Some(Placed { id, version }) = look_up().await {
+            return Ok(Added { id, version, is_new: false });
+        }
+        let response = self.send(&format!("{path}/versions"), Some(&body)).await?;
+        if let StatusCode::CONFLICT | StatusCode::UNPROCESSABLE_ENTITY | StatusCode::BAD_REQUEST = response.status() {
+            let refusal: Value = self.body(response).await?;
+            let why = dlog_core::text::escape(refusal["message"].as_str().unwrap_or_default());
+            return Err(self.error(
+                Cause::Other,
+                &format!("refuses it: {why:.2000}"),
+                "the schema, or use another subject",
+            ));
+        }
+        let missing = || self.error(Cause::Other, "has no subjects", "the path in --schema-registry");
+        let Placed { id, mut version } = self.read(response).await?.ok_or_else(missing)?;
+        if version.is_none() {
+            version = look_up().await.and_then(|found| found.version);
+        }
+        Ok(Added { id, version, is_new: true })
+    }
+
     fn lacks(&self, name: &Name) -> String {
         format!("the registry at {} has no {name}", self.endpoint.url)
     }
@@ -115,13 +151,25 @@ impl Api {
 
     /// `None` if the registry has nothing at this path.
     async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>, RegistryError> {
+        self.read(self.send(path, None).await?).await
+    }
+
+    /// With a body it is a POST.
+    async fn send(&self, path: &str, body: Option<&Value>) -> Result<Response, RegistryError> {
         let url = format!("{}/{path}", self.endpoint.url.as_str().trim_end_matches('/'));
-        let accepted = "application/vnd.schemaregistry.v1+json, application/json";
-        let mut request = self.client().await?.get(url).header(ACCEPT, accepted);
+        let client = self.client().await?;
+        let request = match body {
+            Some(body) => client.post(url).header(CONTENT_TYPE, MEDIA_TYPE).body(body.to_string()),
+            None => client.get(url),
+        };
+        let mut request = request.header(ACCEPT, format!("{MEDIA_TYPE}, application/json"));
         if let Some(login) = &self.endpoint.authorization {
             request = request.header(AUTHORIZATION, login);
         }
-        let mut response = request.send().await.map_err(|error| self.failure(error))?;
+        request.send().await.map_err(|error| self.failure(error))
+    }
+
+    async fn read<T: DeserializeOwned>(&self, response: Response) -> Result<Option<T>, RegistryError> {
         let status = response.status();
         let refusal = |cause, flag| Err(self.error(cause, &format!("answers with {status}"), flag));
         match status {
@@ -135,6 +183,10 @@ impl Api {
             _ if status.is_server_error() => return refusal(Cause::Outage, "its log"),
             _ => return refusal(Cause::Other, "--schema-registry"),
         }
+        self.body(response).await.map(Some)
+    }
+
+    async fn body<T: DeserializeOwned>(&self, mut response: Response) -> Result<T, RegistryError> {
         let mut body = Vec::new();
         while let Some(chunk) = response.chunk().await.map_err(|error| self.failure(error))? {
             body.extend_from_slice(&chunk);
@@ -145,6 +197,6 @@ impl Api {
         }
         let wrong =
             |_| self.error(Cause::Other, "answers with something else than a registry does", "--schema-registry");
-        serde_json::from_slice(&body).map(Some).map_err(wrong)
+        serde_json::from_slice(&body).map_err(wrong)
     }
 }

@@ -5,11 +5,12 @@ use dlog_cluster_tests::http::Http;
 use dlog_cluster_tests::{Cluster, Turn};
 use serde_json::{Value, json};
 
+pub const ORDER: &str = r#"{"type":"record","name":"Order","fields":[{"name":"n","type":"long"}]}"#;
+
 /// The record by which a registry adds a version, as a line for `produce --format json`.
-pub fn registration(subject: &str, id: u32) -> String {
-    let schema = json!({"type": "record", "name": "Order", "fields": [{"name": "n", "type": "long"}]});
+fn registration(subject: &str, id: u32) -> String {
     let key = json!({"keytype": "SCHEMA", "subject": subject, "version": id, "magic": 1});
-    let value = json!({"subject": subject, "version": id, "id": id, "schema": schema.to_string()});
+    let value = json!({"subject": subject, "version": id, "id": id, "schema": ORDER});
     json!({"key": key.to_string(), "value": value.to_string()}).to_string()
 }
 
@@ -76,5 +77,27 @@ fn http_decodes_in_the_order_asked_for_and_with_the_callers_permissions() {
     cluster.dlog(["produce", "_schemas", "--format", "json"]).stdin(registration("t-value", 9)).ok();
     let records = &ask("full", "at=0:0,0:3").json(200)["records"];
     assert!(records[0]["undecodable"].is_string() && records[1]["value"] == "{\"n\":3}", "{records}");
+    cluster.finish();
+}
+
+#[test]
+fn that_are_added_at_once_get_one_id_each_and_none_is_added_beside_a_registry() {
+    let turn = Turn::take("schemas-add");
+    let cluster = Cluster::start(&turn, 3);
+    let add = |subject: &str, number: u32| {
+        let line = format!("schema add {subject} - -o json --timeout 60s");
+        cluster.dlog(line.split(' ')).stdin(ORDER.replace("Order", &format!("Order{number}")))
+    };
+    let answers = std::thread::scope(|scope| {
+        let runs = [0, 0, 1, 1, 2, 2, 3, 3].map(|number| add("s", number)).map(|it| scope.spawn(|| it.ok().json()));
+        runs.map(|run| run.join().expect("it succeeds"))
+    });
+    assert!(answers.chunks(2).all(|it| it[0]["id"] == it[1]["id"] && it[0]["added"] != it[1]["added"]), "{answers:?}");
+    let ids = std::collections::BTreeSet::from_iter(answers.iter().filter_map(|added| added["id"].as_u64()));
+    assert_eq!(ids, [1, 2, 3, 4].into());
+    assert_eq!(add("other", 3).ok().expect_says(&["not checked"]).json()["id"], answers[7]["id"]);
+
+    cluster.dlog("produce _schemas --format json --timeout 60s".split(' ')).stdin(registration("t-value", 7)).ok();
+    add("s", 4).run().expect_code(11).expect_says(&["records of a registry", "URL"]);
     cluster.finish();
 }

@@ -3,20 +3,43 @@
 use super::conditions::{Conditions, Typed};
 use crate::format::out;
 use crate::format::records::framing::{Part, SchemaJson, UsedSchemas};
+use crate::schemas::evolution::Resolved;
 use crate::schemas::settings::DecodeArgs;
 use crate::schemas::undecodable::Undecodable;
-use crate::schemas::{Answer, Compiled, Schemas};
+use crate::schemas::{Answer, Compiled, Registry, Schemas, file};
+use anyhow::Context;
 use bytes::Bytes;
 use dlog_client::{ConsumedRecord, Filter, Record};
 use dlog_schema::{Decoded, Forms, Frame};
+use std::path::Path;
 use std::sync::Arc;
 
 pub struct Decoder {
     schemas: Schemas,
+    /// The parts that are decoded by the registry.
     parts: Vec<Part>,
+    file: Option<FileSchema>,
     forms: Forms,
     conditions: Conditions,
     undecodable: Undecodable,
+}
+
+/// The schema of values that name none.
+pub struct FileSchema {
+    compiled: Arc<Compiled>,
+    message: Option<String>,
+}
+
+impl FileSchema {
+    /// Without `--proto-path`, imports are looked for beside the file.
+    pub fn read(path: &Path, message: Option<String>, registry: &Registry) -> anyhow::Result<FileSchema> {
+        let imports = registry.proto_path.clone().or_else(|| Some(Path::new(".").join(path.parent()?)));
+        let compiled = Compiled::new(None, &file::read(path, None)?, imports).map_err(anyhow::Error::msg);
+        let compiled = compiled.with_context(|| format!("can't use {}", path.display()))?;
+        compiled.codec.path(message.as_deref())?;
+        compiled.resolved.get_or_init(|| Resolved { codec: compiled.codec.clone(), newest: None });
+        Ok(FileSchema { compiled: Arc::new(compiled), message })
+    }
 }
 
 /// A key or value that was decoded.
@@ -29,10 +52,11 @@ struct Read {
 }
 
 impl Decoder {
-    pub fn new(args: &DecodeArgs, schemas: Schemas, filter: &Filter) -> Decoder {
+    pub fn new(args: &DecodeArgs, schemas: Schemas, file: Option<FileSchema>, filter: &Filter) -> Decoder {
         Decoder {
             schemas,
             parts: args.parts(),
+            file,
             forms: Forms { is_typed: args.typed, ..Forms::default() },
             conditions: Conditions::new(filter),
             undecodable: Undecodable::new(args.on_undecodable),
@@ -47,7 +71,10 @@ impl Decoder {
     pub async fn decode(&mut self, topic: &str, found: &mut ConsumedRecord) -> anyhow::Result<Option<UsedSchemas>> {
         let mut used = UsedSchemas::default();
         let mut value = None;
-        for &part in &self.parts {
+        for part in Part::BOTH {
+            if !self.parts.contains(&part) && (part == Part::Key || self.file.is_none()) {
+                continue;
+            }
             match self.read(topic, part, &found.record).await? {
                 Ok(Some(Read { decoded, schema, compiled, compared })) => {
                     warn(self.undecodable.meet_decoded((topic, found), part, &decoded));
@@ -73,6 +100,17 @@ impl Decoder {
 
     /// `None` if the part has no schema.
     async fn read(&self, topic: &str, part: Part, record: &Record) -> Answer<Option<Read>> {
+        // Data without a frame can begin with a zero too, so the file comes first.
+        if let (Part::Value, Some(file), Some(data)) = (part, &self.file, part.readable(record)) {
+            match self.read_by(Arc::clone(&file.compiled), &Frame::bare(data, file.message.as_deref())) {
+                Err(why) if part.frame(record).is_some() => {
+                    if !self.parts.contains(&part) {
+                        return Ok(Err(format!("--schema doesn't fit it ({why}); --decode looks its id up")));
+                    }
+                }
+                read => return Ok(read.map(Some)),
+            }
+        }
         let Some(frame) = part.frame(record) else { return Ok(Ok(None)) };
         let compiled = self.schemas.codec(topic, part, frame.id).await?;
         if let Ok(compiled) = &compiled

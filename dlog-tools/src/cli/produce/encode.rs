@@ -5,7 +5,7 @@ use crate::format::out;
 use crate::format::records::framing::{Part, SchemaJson, UsedSchemas};
 use crate::format::records::malformed;
 use crate::schemas::settings::RegistryArgs;
-use crate::schemas::{Compiled, Name, Registry, Schemas};
+use crate::schemas::{Cause, Compiled, Name, Registry, RegistryError, Schemas};
 use anyhow::Context;
 use dlog_client::{Client, Record};
 use dlog_schema::{Encoder, SchemaId};
@@ -70,10 +70,18 @@ impl EncodeArgs {
                 Some(subject) => subject,
                 None => return Ok(None),
             };
-            let encoder = schemas
-                .compile(name)
-                .await?
-                .and_then(|compiled| encoder(&compiled, message.as_deref(), self.avro_json));
+            let compiled = schemas.compile(name).await;
+            if let Name::Subject(file, None) = name
+                && matches!(compiled, Ok(Err(_)) | Err(RegistryError { cause: Cause::MissingTopic, .. }))
+                && std::path::Path::new(file).is_file()
+            {
+                let subject = part.subject(topic);
+                let add = dlog_core::text::command("dlog schema add", &[&subject, file], "");
+                anyhow::bail!(
+                    "{flag} takes a subject, and {file} is a file\nnext: run `{add}`, and give {flag} {subject}"
+                );
+            }
+            let encoder = compiled?.and_then(|compiled| encoder(&compiled, message.as_deref(), self.avro_json));
             encoder.map(Some).map_err(anyhow::Error::msg).with_context(|| format!("can't use {flag}"))
         };
         let key = find("--key-schema", Part::Key, &self.key_schema, &self.key_message).await?;

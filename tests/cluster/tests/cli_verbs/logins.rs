@@ -1,6 +1,6 @@
 //! Every command works on a closed cluster that has records, by certificate and by token.
 
-use crate::schemas::registration;
+use crate::schemas::ORDER;
 use crate::tier::{self, Folder};
 use dlog_cluster_tests::{Cluster, Turn, Verb};
 use std::io::{BufRead, BufReader, Read, Write};
@@ -72,8 +72,9 @@ const REMOTE: &[&str] = &[
     "produce ME-2 --transactional-id ME",
     "transaction list",
     "transaction describe ME",
+    "schema add orders-value ./order.avsc --schema-registry topic:ME-schemas",
     "schema list --schema-registry topic:ME-schemas",
-    "schema show 7 --schema-registry topic:ME-schemas",
+    "schema show 1 --schema-registry topic:ME-schemas",
     "id",
     "kv create ME-3",
     "kv put ME-3 key --if-absent",
@@ -188,9 +189,7 @@ fn run_all(cluster: &Cluster, name: &str, dir: &Path) {
         }
         _ => word.replace("ME", name).replace("./", &format!("{}/", dir.display())),
     };
-    let schemas = word("ME-schemas");
-    cluster.dlog(["topic", "create", &schemas]).ok();
-    cluster.dlog(["produce", &schemas, "--format", "json"]).stdin(registration("orders-value", 7)).ok();
+    std::fs::write(dir.join("order.avsc"), ORDER).expect("a file");
     for line in REMOTE {
         let mut words = Vec::from_iter(line.split(' ').map(word));
         if line.ends_with("RECEIPT") {
