@@ -97,7 +97,7 @@ class Exports(Exporting):
         self.topic("gone", lines({"n": 0}))
         self.export("gone out")
         self.dlog("sql export gone out --columns 'n text'", code=11)
-        self.dlog("sql export gone out --columns 'n time'", code=2)
+        self.dlog("sql export gone out --columns 'n colour'", code=2)
         self.dlog("sql export gone ftp://out", code=2)
         self.dlog("produce gone", stdin=lines({"n": 1}, {"n": 2}))
         self.dlog("topic trim gone --to 2 --yes")
