@@ -1,4 +1,4 @@
-//! The command tree, and the commands that need a node or its files. [`dlog_tools::cli`] has the
+//! The command tree, and the commands that need a node or its files. [`dlog_tools`] has the
 //! others.
 
 mod completions;
@@ -20,12 +20,13 @@ mod tests;
 use crate::startup::serve_args::ServeArgs;
 use crate::startup::serve_args::file::Sources;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
-use dlog_tools::cli::{
-    args, audit, bench, cert, cluster, console, consume, group, id, key, kv, login, mirror, node, offsets, partition,
-    placement, produce, queue, schema, sql, token, topic, transaction, user,
+use dlog_format::cli::{args, sql};
+use dlog_format::show::problem;
+use dlog_format::{exit, out};
+use dlog_tools::{
+    audit, bench, cert, cluster, console, consume, group, id, key, kv, login, mirror, node, offsets, partition,
+    placement, produce, queue, schema, token, topic, transaction, user,
 };
-use dlog_tools::format::show::problem;
-use dlog_tools::format::{exit, out};
 use std::ffi::OsString;
 use std::process::ExitCode;
 

@@ -3,10 +3,10 @@
 pub mod closed;
 
 use crate::startup::listeners;
+use dlog_http::settings::HttpConfig;
 use dlog_node::testing::PlayedNode;
 use dlog_protocol::services;
 use dlog_protocol::v1::log_client::LogClient;
-use dlog_tools::http::settings::HttpConfig;
 use std::ops::Deref;
 use std::sync::Arc;
 use tokio::net::TcpListener;

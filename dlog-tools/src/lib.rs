@@ -1,17 +1,35 @@
-//! All of dlog that reaches a cluster only through `dlog-client`: the commands, the HTTP gateway
-//! with its console, the formats that they share, and the mirror with its Kafka client. Each folder uses
-//! only those that are declared before it.
+//! The commands that reach a cluster only through `dlog-client`: one module for each.
+//! [`dlog_format::cli`] has the flags that many of them share.
 
-pub mod format;
-
-pub mod schemas;
-
-pub mod http;
-
-#[cfg(feature = "mirror")]
-pub mod kafka;
-
-#[cfg(feature = "mirror")]
+pub mod access;
+pub mod audit;
+pub mod backup;
+pub mod bench;
+pub mod cert;
+pub mod cluster;
+pub mod confirm;
+pub mod console;
+pub mod consume;
+pub mod each;
+pub mod group;
+pub mod id;
+pub mod key;
+pub mod kv;
+pub mod login;
 pub mod mirror;
-
-pub mod cli;
+pub mod new_file;
+pub mod node;
+pub mod offsets;
+pub mod partition;
+pub mod placement;
+pub mod produce;
+pub mod progress;
+pub mod queue;
+pub mod queue_losses;
+pub mod schema;
+pub mod tier;
+pub mod token;
+pub mod topic;
+pub mod transaction;
+pub mod user;
+pub mod waiting;

@@ -1,94 +1,144 @@
-//! The engine of `dlog mirror`: copies topics from Kafka or another dlog, with their offsets. It keeps
-//! no state of its own.
-//!
-//! A `survey` collects the `facts` of both sides. From them the pure `plan` gives the `steps` to take
-//! and a `verdict`. Only records aren't planned: a task for each `partition` checks that both sides
-//! have one `history`, and then appends what its `reader` fetches.
-//!
-//! The commands are `follow`, `once`, `promote`, `verify` and `check`.
+//! `dlog mirror`: its flags and its output. The engine is [`dlog_mirror`].
 
-pub mod check;
-pub mod facts;
-pub mod follow;
-mod hidden;
-mod history;
-pub mod once;
-mod partition;
-pub mod plan;
-mod progress;
-pub mod promote;
-mod reader;
-mod retries;
-pub mod selection;
-pub mod settings;
-mod share_starts;
-mod steps;
-pub mod survey;
-pub mod verdict;
-pub mod verify;
+mod args;
+mod report;
 
-use crate::format::base64::kafka_id;
-use crate::format::exit::ExitError;
-use crate::kafka::{Fetcher, Kafka};
-use dlog_client::Client;
-use futures_util::{StreamExt, stream};
-use plan::Options;
-use progress::Progress;
-use retries::retry;
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
-use std::time::Duration;
-use tokio::time::Instant;
+pub use args::MirrorCommand;
 
-/// How many topics or groups are changed at once.
-const CONCURRENCY_MAX: usize = 16;
+use super::backup::selection;
+use super::confirm;
+use args::{CheckArgs, PromoteArgs, RunArgs, SourceArgs, StatusArgs};
+use dlog_format::cli::runtime;
+use dlog_format::cli::signals::StopSignals;
+use dlog_format::exit::{Exit, ExitError};
+use dlog_format::out;
+use dlog_mirror::kafka::Kafka;
+use dlog_mirror::plan::{Options, Purpose};
+use dlog_mirror::verdict::{GROWING, Severity};
+use dlog_mirror::{Mirror, check, follow, once, promote, verify};
+use std::sync::Arc;
 
-/// Both sides of a mirror.
-pub struct Mirror {
-    options: Options,
-    source: Kafka,
-    fetcher: Fetcher,
-    client: Client,
-    progress: Progress,
-    /// The limit of silence in one request, and of the retries of a command that ends by itself.
-    timeout: Duration,
-    /// The offsets that this process has committed, by group, topic and partition. A cluster that
-    /// keeps notes remembers them itself.
-    committed: Mutex<BTreeMap<(String, String, u32), u64>>,
+pub fn run(command: MirrorCommand) -> anyhow::Result<Exit> {
+    match command {
+        MirrorCommand::Check(args) => runtime::run_until_interrupted(check(args)),
+        MirrorCommand::Run(args) if args.once || args.dry_run => runtime::run_until_interrupted(run_once(args)),
+        MirrorCommand::Run(args) => runtime::run(run_on(args)),
+        MirrorCommand::Status(args) => runtime::run_until_interrupted(status(args)),
+        MirrorCommand::Promote(args) if args.force => runtime::run_change("`dlog topic describe NAME`", force(args)),
+        MirrorCommand::Promote(args) => runtime::run_change("`dlog mirror status`", promote(args)),
+        MirrorCommand::Verify(args) => runtime::run_until_interrupted(verify(args)),
+    }
 }
 
-impl Mirror {
-    /// `rate` is the most bytes a second to read from the source.
-    pub fn new(source: Kafka, client: Client, options: Options, rate: Option<u64>) -> Arc<Mirror> {
-        Arc::new(Mirror {
-            options,
-            timeout: source.timeout(),
-            source,
-            fetcher: Fetcher::new(rate),
-            client,
-            progress: Progress::default(),
-            committed: Mutex::default(),
-        })
-    }
+/// Connects to dlog. The source isn't asked yet.
+async fn open(args: &SourceArgs, options: Options, rate: Option<u64>) -> anyhow::Result<Arc<Mirror>> {
+    let source = Kafka::new(args.settings()?, args.client.timeout());
+    Ok(Mirror::new(source, args.client.connect().await?, options, rate))
+}
 
-    pub fn client(&self) -> &Client {
-        &self.client
-    }
+async fn connect(args: &SourceArgs, options: Options, rate: Option<u64>) -> anyhow::Result<Arc<Mirror>> {
+    let mirror = open(args, options, rate).await?;
+    mirror.reach_source().await.map(|()| mirror)
+}
 
-    /// Checks that the source answers, and is another cluster.
-    ///
-    /// # Errors
-    /// If it doesn't or isn't.
-    pub async fn reach_source(&self) -> anyhow::Result<()> {
-        let metadata = retry(self.timeout, async || Ok(self.source.metadata(Instant::now()).await?)).await?;
-        if self.client.cluster_id().is_some_and(|own| kafka_id(&own.0) == metadata.cluster_id) {
-            return Err(ExitError::usage("the source is this very cluster; --server names the one that gets the copy"));
+async fn check(args: CheckArgs) -> anyhow::Result<Exit> {
+    let options = Options { config: args.config.parsed()?, dry_run: true, ..args.source.options(Purpose::Run) };
+    let source = Kafka::new(args.source.settings()?, args.source.client.timeout());
+    report::print_check(args.source.output, &check::run(&source, &options).await?)
+}
+
+async fn run_on(args: RunArgs) -> anyhow::Result<Exit> {
+    let mut signals = StopSignals::listen()?;
+    let following = async { follow::run(connect(&args.source, args.options()?, args.rate).await?).await };
+    tokio::select! {
+        Err(error) = following => Err(error),
+        exit = signals.stop() => Ok(exit),
+    }
+}
+
+async fn run_once(args: RunArgs) -> anyhow::Result<Exit> {
+    let mut report = once::run(&connect(&args.source, args.options()?, args.rate).await?).await?;
+    let accepted =
+        report.verdict.findings.iter_mut().filter(|it| args.accept_loss && ["expired", "skipped"].contains(&it.code));
+    accepted.for_each(|finding| finding.severity = Severity::Obstacle);
+    report::print_state(args.source.output, &report)
+}
+
+async fn status(StatusArgs { source: args, promoted }: StatusArgs) -> anyhow::Result<Exit> {
+    let mirror = open(&args, Options { dry_run: true, ..args.options(Purpose::Watch) }, None).await?;
+    if let Err(error) = mirror.reach_source().await {
+        if Exit::of_error(&error) == Exit::Failed {
+            // The cause matters more than a failure to show dlog's side.
+            let _ = once::without_source(&mirror).await.and_then(|report| report::print(args.output, &report));
         }
-        Ok(())
+        return Err(error);
     }
+    let mut report = once::run(&mirror).await?;
+    if promoted {
+        report.verdict.demand_promoted(report.facts.topics.iter().map(|topic| topic.name.clone()));
+    }
+    report::print_state(args.output, &report)
 }
 
-/// Runs jobs side by side, and returns their results in any order.
-async fn together<T>(jobs: impl IntoIterator<Item = impl Future<Output = T>>) -> Vec<T> {
-    stream::iter(jobs).buffer_unordered(CONCURRENCY_MAX).collect().await
+async fn verify(args: SourceArgs) -> anyhow::Result<Exit> {
+    let mut options = Options { dry_run: true, ..args.options(Purpose::Watch) };
+    options.selection.no_groups = true;
+    options.selection.groups.clear();
+    let (report, records) = verify::run(&connect(&args, options, None).await?).await?;
+    report::print_verified(args.output, &report, &records)
+}
+
+async fn promote(args: PromoteArgs) -> anyhow::Result<Exit> {
+    let mirror = connect(&args.source, args.options()?, None).await?;
+    let mut report = promote::prepare(&mirror).await?;
+    let obstacles = Vec::from_iter(report.verdict.obstacles(args.accept_loss));
+    if !obstacles.is_empty() {
+        // The refusal matters more than a closed pipe.
+        let _ = report::print(args.source.output, &report);
+        report::tell(&report.verdict.findings, |finding| Some(obstacles.contains(&finding)));
+        let next = match obstacles.iter().any(|finding| finding.code == GROWING) {
+            true => "stop the source's producers, or choose other topics with --topic",
+            false => {
+                "remove these causes, choose other topics with --topic, or give up what is listed with --accept-loss"
+            }
+        };
+        return Err(ExitError { exit: Exit::Unsafe, message: format!("nothing was promoted\nnext: {next}") }.into());
+    }
+    report::tell(&report.verdict.findings, |_| Some(false));
+    finish(&args, mirror.client(), &mut report).await
+}
+
+async fn force(args: PromoteArgs) -> anyhow::Result<Exit> {
+    let asks = !args.yes && !args.dry_run;
+    if asks {
+        confirm::check_terminal("promote --force", "dlog mirror promote --force --yes")?;
+    }
+    let client = args.source.client.connect().await?;
+    let mut report = promote::prepare_forced(&client, &args.options()?).await?;
+    let names = promote::names(&report.facts);
+    if !names.is_empty() {
+        if args.source.names_source() {
+            out::note("warning: --force asks no source, so only --topic chooses what is promoted");
+        }
+        out::note(
+            "warning: the loss is unknown: what the mirror hasn't copied stays behind. A transaction may be here in \
+             part, and offsets that are stored elsewhere may lie beyond the end",
+        );
+        report::tell(&report.verdict.findings, |finding| (finding.code != "source_unknown").then_some(false));
+        if asks {
+            confirm::agreed(&format!("Promote {}?", selection::list(&names))).await?;
+        }
+    }
+    finish(&args, &client, &mut report).await
+}
+
+async fn finish(args: &PromoteArgs, client: &dlog_client::Client, report: &mut once::Report) -> anyhow::Result<Exit> {
+    let count = promote::names(&report.facts).len();
+    promote::finish(client, report, args.dry_run).await?;
+    out::note(match count {
+        _ if args.dry_run => "the topics can be promoted; nothing was changed".to_owned(),
+        0 => "no topic was left to promote".to_owned(),
+        _ => format!("promoted {}; restart their clients with dlog's address", selection::topics(count)),
+    });
+    report::print(args.source.output, report).map(|()| Exit::Done)
 }

@@ -4,8 +4,8 @@ use datafusion::arrow::error::ArrowError;
 use datafusion::common::{DataFusionError, SchemaError};
 use datafusion::sql::sqlparser::parser::ParserError;
 use dlog_client::ErrorCode;
-use dlog_tools::format::show::problem;
-use dlog_tools::schemas::{Cause, RegistryError};
+use dlog_format::schemas::{Cause, RegistryError};
+use dlog_format::show::problem;
 
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 

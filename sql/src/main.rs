@@ -14,9 +14,9 @@ mod query;
 mod serve;
 
 use clap::Parser;
-use dlog_tools::cli::runtime;
-use dlog_tools::cli::sql::{SqlArgs, SqlCommand};
-use dlog_tools::format::show::problem;
+use dlog_format::cli::runtime;
+use dlog_format::cli::sql::{SqlArgs, SqlCommand};
+use dlog_format::show::problem;
 use std::process::ExitCode;
 
 /// Query dlog's topics with SQL, serve them to SQL clients, or export them to Parquet

@@ -6,10 +6,10 @@ mod postgres;
 
 use crate::engine::Engine;
 use anyhow::Context;
-use dlog_tools::cli::signals::StopSignals;
-use dlog_tools::cli::sql::ServeArgs;
-use dlog_tools::format::exit::{Exit, ExitError};
-use dlog_tools::format::{addresses, out};
+use dlog_format::cli::signals::StopSignals;
+use dlog_format::cli::sql::ServeArgs;
+use dlog_format::exit::{Exit, ExitError};
+use dlog_format::{addresses, out};
 use logins::Logins;
 use std::convert::Infallible;
 use std::sync::Arc;

@@ -3,8 +3,8 @@
 use super::Cli;
 use clap::CommandFactory;
 use clap_complete::Shell;
-use dlog_tools::format::exit::Exit;
-use dlog_tools::format::out;
+use dlog_format::exit::Exit;
+use dlog_format::out;
 
 #[derive(clap::Args, Debug)]
 pub struct CompletionsArgs {

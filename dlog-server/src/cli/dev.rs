@@ -7,17 +7,17 @@ use crate::startup::server::{Server, Settings};
 use anyhow::Context;
 use dlog_core::limits::PARTITIONS_PER_TOPIC_MAX;
 use dlog_core::text;
+use dlog_format::cli::signals::StopSignals;
+use dlog_format::exit::{Exit, ExitError};
+use dlog_format::out::note;
+use dlog_format::schemas::settings::RegistryArgs;
+use dlog_http::settings::HttpConfig;
 use dlog_node::base::certificates::Certificates;
 use dlog_node::base::config::{ClientListener, NodeConfig};
 use dlog_node::base::listen_on::ListenOn;
 use dlog_node::lifecycle::has_identity;
 use dlog_node::metrics::process;
-use dlog_tools::cli::cert::folder::{CA_KEY, FIRST_ADMIN, Folder};
-use dlog_tools::cli::signals::StopSignals;
-use dlog_tools::format::exit::{Exit, ExitError};
-use dlog_tools::format::out::note;
-use dlog_tools::http::settings::HttpConfig;
-use dlog_tools::schemas::settings::RegistryArgs;
+use dlog_tools::cert::folder::{CA_KEY, FIRST_ADMIN, Folder};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -100,7 +100,7 @@ impl DevArgs {
 pub fn run(args: DevArgs) -> anyhow::Result<Exit> {
     // The nodes start together, so warnings about peers that are briefly unreachable are noise.
     // They also share the file handles of one process, of which a trial needs few.
-    dlog_tools::cli::runtime::init_tracing(
+    dlog_format::cli::runtime::init_tracing(
         "warn,dlog_node::peer=error,dlog_node::api::peers=error,dlog_node::base::handles=error",
     );
     name_ignored_variables();
@@ -157,7 +157,7 @@ fn check_nodes(data_dir: &Path, wanted: u16) -> anyhow::Result<()> {
 
 async fn run_cluster(args: &DevArgs, data_dir: &Path, mut configs: Vec<NodeConfig>) -> anyhow::Result<Exit> {
     let mut signals = StopSignals::listen()?;
-    let http = HttpConfig { registry: args.registry.read(dlog_tools::http::TIMEOUT)?, ..HttpConfig::default() };
+    let http = HttpConfig { registry: args.registry.read(dlog_http::TIMEOUT)?, ..HttpConfig::default() };
     let login = args.secure.then(|| secure(&data_dir.join("certs"), &mut configs)).transpose()?;
     let work = async {
         let mut starting = tokio::task::JoinSet::new();

@@ -7,10 +7,11 @@ mod show;
 
 use anyhow::Context;
 use directory::Directory;
+use dlog_format::cli::args::Confirm;
+use dlog_format::cli::{Output, runtime};
+use dlog_format::exit::{Exit, ExitError};
 use dlog_recovery::{Choices, GAP_DEFAULT, GAP_MAX, Plan, Report};
-use dlog_tools::cli::args::Confirm;
-use dlog_tools::cli::{Output, confirm, runtime};
-use dlog_tools::format::exit::{Exit, ExitError};
+use dlog_tools::confirm;
 use show::Outcome;
 use std::path::PathBuf;
 use std::time::Duration;

@@ -6,12 +6,12 @@ mod remains;
 
 use anyhow::ensure;
 use dlog_core::{TopicName, text};
-use dlog_tools::cli::backup::missing::{self, Missing};
-use dlog_tools::cli::backup::{BackupArgs, NewBackup, TopicFile, selection};
-use dlog_tools::cli::runtime;
-use dlog_tools::format::exit::Exit;
-use dlog_tools::format::show::table;
-use dlog_tools::format::{out, units};
+use dlog_format::cli::runtime;
+use dlog_format::exit::Exit;
+use dlog_format::show::table;
+use dlog_format::{out, units};
+use dlog_tools::backup::missing::{self, Missing};
+use dlog_tools::backup::{BackupArgs, NewBackup, TopicFile, selection};
 use remains::Remains;
 use serde_json::{Value, json};
 

@@ -4,11 +4,11 @@ use super::variables;
 use crate::startup::serve_args::ServeArgs;
 use crate::startup::server::Server;
 use anyhow::Context;
+use dlog_format::cli::runtime::init_tracing;
+use dlog_format::cli::signals::StopSignals;
+use dlog_format::exit::{Exit, ExitError};
 use dlog_node::base::errors::StartError;
 use dlog_storage::StorageError;
-use dlog_tools::cli::runtime::init_tracing;
-use dlog_tools::cli::signals::StopSignals;
-use dlog_tools::format::exit::{Exit, ExitError};
 
 /// Runs a node until it stops.
 ///

@@ -3,7 +3,7 @@
 use super::Cli;
 use clap::{CommandFactory, Parser};
 use dlog_core::error::ErrorCode;
-use dlog_tools::format::show::problem;
+use dlog_format::show::problem;
 
 fn parses(line: &str) -> bool {
     Cli::try_parse_from(line.split_whitespace()).is_ok()

@@ -2,8 +2,9 @@
 
 mod recover;
 
-use dlog_tools::cli::{runtime, tier};
-use dlog_tools::format::exit::Exit;
+use dlog_format::cli::runtime;
+use dlog_format::exit::Exit;
+use dlog_tools::tier;
 
 #[derive(clap::Subcommand, Debug)]
 pub enum TierCommand {

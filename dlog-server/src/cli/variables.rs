@@ -5,8 +5,8 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command, Error};
 use dlog_core::text::escape;
+use dlog_format::spelling;
 use dlog_replication::command::SetTopicDefaults;
-use dlog_tools::format::spelling;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 

@@ -2,8 +2,8 @@
 //! and the topic's id, so no two topics ever share one.
 
 use dlog_core::TopicId;
+use dlog_format::base64;
 use dlog_storage::ClusterId;
-use dlog_tools::format::base64;
 use uuid::Uuid;
 
 pub fn uuid_of(cluster: ClusterId, topic: TopicId) -> Uuid {

@@ -3,14 +3,14 @@
 use crate::net::incoming::ConnectionInfo;
 use dlog_client::Router;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_http::authenticator::{Authenticator, Credentials, Identity};
+use dlog_http::settings::HttpConfig;
+use dlog_http::{Gateway, Host};
 use dlog_node::api::NodeContext;
 use dlog_node::api::direct_routes::DirectRoutes;
 use dlog_node::auth::{Auth, Caller};
 use dlog_protocol::ClusterId;
 use dlog_protocol::bearer::Bearer;
-use dlog_tools::http::authenticator::{Authenticator, Credentials, Identity};
-use dlog_tools::http::settings::HttpConfig;
-use dlog_tools::http::{Gateway, Host};
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 

@@ -2,10 +2,10 @@
 //! that it has made.
 
 use anyhow::Context;
+use dlog_format::cli::local_node::{DEV_FILE, LocalNode};
 use dlog_node::base::config::NodeConfig;
 use dlog_node::base::errors::StartError;
 use dlog_node::lifecycle::has_identity;
-use dlog_tools::cli::local_node::{DEV_FILE, LocalNode};
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
 use std::path::Path;

@@ -11,6 +11,7 @@ use crate::net::limiter::{ConnectionLimiter, ListenerLimits};
 use crate::startup::routes;
 use crate::startup::routes::{ClientServices, Routes};
 use dlog_core::limits;
+use dlog_http::settings::HttpConfig;
 use dlog_node::api::Readiness;
 use dlog_node::api::peers::{PeerApi, PeerConnection};
 use dlog_node::auth::Auth;
@@ -18,8 +19,6 @@ use dlog_node::base::config::NodeConfig;
 use dlog_node::metrics::connections::ConnectionStats;
 use dlog_protocol::tls::Callers;
 use dlog_protocol::{FILE_DESCRIPTOR_SET, peer_stream};
-use dlog_tools::http;
-use dlog_tools::http::settings::HttpConfig;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
@@ -141,13 +140,13 @@ pub async fn serve(
 
 /// Whether a connection's first four bytes are those of Kafka's protocol or of HTTP/1.
 fn is_short_start(first: &[u8]) -> bool {
-    http::begins_request(first) || first.try_into().is_ok_and(kafka::begins_request)
+    dlog_http::begins_request(first) || first.try_into().is_ok_and(kafka::begins_request)
 }
 
 /// Serves a connection for which [`is_short_start`] holds.
 async fn serve_without_tonic(mut connection: Connection, client_services: &ClientServices, closing: CancellationToken) {
     match connection.first_bytes().try_into() {
-        Ok(length) if !http::begins_request(connection.first_bytes()) => {
+        Ok(length) if !dlog_http::begins_request(connection.first_bytes()) => {
             let (stream, info, slot) = connection.into_bare();
             let listener = info.listener;
             kafka::Connection::new(stream, info, slot)
@@ -159,7 +158,7 @@ async fn serve_without_tonic(mut connection: Connection, client_services: &Clien
             // In HTTP/1.0, which nginx speaks by default, a stream ends with its connection. Only a
             // reset tells that it was cut. It is set first so that it also follows a crash.
             connection.reset_on_close(true);
-            if http::serve(authenticator, &mut connection, || client_services.gateway(), closing).await {
+            if dlog_http::serve(authenticator, &mut connection, || client_services.gateway(), closing).await {
                 connection.reset_on_close(false);
             }
         }

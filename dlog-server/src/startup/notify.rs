@@ -1,7 +1,7 @@
 //! Reports readiness with a line on standard error and, if requested, a datagram to the service
 //! manager.
 
-use dlog_tools::format::out;
+use dlog_format::out;
 use std::os::unix::net::UnixDatagram;
 
 /// Reports that the node accepts writes.

@@ -11,6 +11,9 @@ use crate::grpc::status::{ResponseFuture, refuse};
 use crate::kafka::Broker;
 use crate::net::incoming::ConnectionInfo;
 use dlog_core::error::{ErrorCode, ErrorDetail, Outcome, Stage};
+use dlog_http::Gateway;
+use dlog_http::authenticator::Authenticator;
+use dlog_http::settings::HttpConfig;
 use dlog_node::api::Readiness;
 use dlog_node::api::cluster::metadata::Metadata;
 use dlog_node::api::diagnostics::Diagnostics;
@@ -18,9 +21,6 @@ use dlog_node::auth::{Auth, Caller};
 use dlog_protocol::ClusterId;
 use dlog_protocol::bearer::Bearer;
 use dlog_protocol::cluster_id::CLUSTER_ID_HEADER;
-use dlog_tools::http::authenticator::Authenticator;
-use dlog_tools::http::settings::HttpConfig;
-use dlog_tools::http::{self, Gateway};
 use std::convert::Infallible;
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
@@ -95,10 +95,10 @@ impl ClientServices {
     }
 
     /// What answers HTTP requests now.
-    pub(super) fn gateway(&self) -> http::Phase {
-        let Some(context) = self.readiness.context() else { return http::Phase::Starting(self.http.clone()) };
+    pub(super) fn gateway(&self) -> dlog_http::Phase {
+        let Some(context) = self.readiness.context() else { return dlog_http::Phase::Starting(self.http.clone()) };
         let new = || Arc::new(authenticator::gateway(context, &self.http, self.closing.clone()));
-        http::Phase::Running(Arc::clone(self.gateway.get_or_init(new)))
+        dlog_http::Phase::Running(Arc::clone(self.gateway.get_or_init(new)))
     }
 
     /// Authenticates the HTTP requests of a connection.
@@ -207,8 +207,11 @@ impl<R: Reflection, A: Reflection> Routes<R, A> {
     fn route(&mut self, mut request: Request<Body>) -> ResponseFuture {
         let connection = ConnectionInfo::of(request.extensions());
         if !is_grpc(&request) {
-            let answer =
-                http::answer(self.client_services.gateway(), self.client_services.authenticator(connection), request);
+            let answer = dlog_http::answer(
+                self.client_services.gateway(),
+                self.client_services.authenticator(connection),
+                request,
+            );
             return Box::pin(async move { Ok(answer.await) });
         }
         if let Some(why) = connection.refused.as_deref() {

@@ -16,15 +16,15 @@ mod topics;
 use crate::startup::server::Settings;
 use anyhow::Context;
 use dlog_core::TopicName;
+use dlog_format::schemas::settings::RegistryArgs;
+use dlog_format::units;
+use dlog_http::settings::{HttpConfig, HttpMode, Origins};
 use dlog_node::base::certificates::Certificates;
 use dlog_node::base::config::{DISK_STALL, KAFKA_MEMBERS, MemberTimes, NodeConfig, SHARDS_MAX};
 use dlog_node::base::user_rules::UserRules;
 use dlog_node::metrics::process;
 use dlog_replication::command::SetTopicDefaults;
 use dlog_storage::StallBounds;
-use dlog_tools::format::units;
-use dlog_tools::http::settings::{HttpConfig, HttpMode, Origins};
-use dlog_tools::schemas::settings::RegistryArgs;
 use file::Sources;
 use network::Network;
 use std::collections::BTreeMap;
@@ -217,7 +217,7 @@ impl ServeArgs {
         let http = HttpConfig {
             mode: self.http.unwrap_or_default(),
             origins: self.http_origins.unwrap_or_default(),
-            registry: self.registry.read(dlog_tools::http::TIMEOUT)?,
+            registry: self.registry.read(dlog_http::TIMEOUT)?,
         };
         Ok(Settings { node: config, http, is_dev })
     }
@@ -252,7 +252,7 @@ fn member_times(interval: Option<String>, session: Option<String>) -> anyhow::Re
 #[cfg(test)]
 mod tests {
     use super::*;
-    use dlog_tools::format::addresses::parse_initial_cluster;
+    use dlog_format::addresses::parse_initial_cluster;
 
     fn args() -> ServeArgs {
         ServeArgs { name: Some("n1".into()), data_dir: Some("d".into()), shards: Some(1), ..ServeArgs::default() }
@@ -306,7 +306,7 @@ mod tests {
     fn a_node_takes_only_its_own_certificate() {
         let dir = tempfile::tempdir().expect("a folder");
         let nodes = parse_initial_cluster("n1=127.0.0.1:7412,n_2=db.example:7422").expect("valid");
-        dlog_tools::cli::cert::folder::Folder::create(dir.path(), &nodes, &[]).expect("a CA");
+        dlog_tools::cert::folder::Folder::create(dir.path(), &nodes, &[]).expect("a CA");
         let with = |node| ServeArgs { certs: Some(dir.path().join(node)), ..args() }.into_config();
         assert!(with("n1").expect("its own").node.certificates.is_some());
         let error = format!("{:#}", with("n_2").expect_err("another node's"));

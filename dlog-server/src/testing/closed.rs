@@ -5,7 +5,7 @@ use crate::startup::server::Server;
 use dlog_client::{Client, ClientOptions, Login, NewTopic, Token, v1};
 use dlog_protocol::tls::TlsClient;
 use dlog_replication::access::{Grant, Operation, Resource};
-use dlog_tools::cli::cert::folder::{FIRST_ADMIN, Folder};
+use dlog_tools::cert::folder::{FIRST_ADMIN, Folder};
 
 /// A grant without its user.
 pub(crate) type Right = (Operation, Resource, &'static str);

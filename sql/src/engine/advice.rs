@@ -13,7 +13,7 @@ pub fn of_column(error: DataFusionError, query: &Query, words: &Words) -> Error 
     let DataFusionError::SchemaError(cause, _) = error.find_root() else { return error.into() };
     let SchemaError::FieldNotFound { field, valid_fields } = &**cause else { return error.into() };
     let known = Vec::from_iter(valid_fields.iter().map(|column| column.name.clone()));
-    let hint = dlog_tools::format::spelling::closest(&field.name, &known).filter(|other| *other != field.name);
+    let hint = dlog_format::spelling::closest(&field.name, &known).filter(|other| *other != field.name);
     let hint = hint.map(|other| format!("; did you mean {}?", columns::quote(other))).unwrap_or_default();
     let error = Kind::UnknownColumn.error(format!("there is no column {field}{hint}"));
     let named = field.relation.as_ref().and_then(|table| query.samples.get_key_value(table.table()));

@@ -5,7 +5,7 @@ use datafusion::execution::memory_pool::FairSpillPool;
 use datafusion::execution::object_store::ObjectStoreUrl;
 use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
 use datafusion::prelude::SessionConfig;
-use dlog_tools::cli::sql::MemoryArgs;
+use dlog_format::cli::sql::MemoryArgs;
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;

@@ -5,7 +5,7 @@ use super::{PUBLIC, script};
 use crate::error::{Kind, Result};
 use crate::records::times::Zone;
 use datafusion::sql::sqlparser::tokenizer::Token;
-use dlog_tools::format::units::show_duration;
+use dlog_format::units::show_duration;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -1,9 +1,9 @@
 //! [`Destination`]: the folder or the prefix of an export, and the chain of files in it.
 
 use anyhow::Context;
+use dlog_format::cli::sql::ExportArgs;
+use dlog_format::exit::ExitError;
 use dlog_store::{Listed, Location, ObjectStore};
-use dlog_tools::cli::sql::ExportArgs;
-use dlog_tools::format::exit::ExitError;
 use parquet::file::FOOTER_SIZE;
 use parquet::file::metadata::{FooterTail, ParquetMetaDataReader};
 use std::collections::BTreeMap;

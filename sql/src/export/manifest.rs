@@ -4,9 +4,9 @@ use super::destination::Destination;
 use crate::records::columns::{self, Field};
 use crate::records::sample::Sample;
 use crate::records::source::Topic;
+use dlog_format::exit::{Exit, ExitError};
+use dlog_format::records::framing::Part;
 use dlog_store::{ObjectStore, StoreError};
-use dlog_tools::format::exit::{Exit, ExitError};
-use dlog_tools::format::records::framing::Part;
 use serde::{Deserialize, Serialize};
 
 const NAME: &str = "_export.json";

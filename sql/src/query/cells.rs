@@ -3,7 +3,7 @@
 use datafusion::arrow::array::{Array, ArrayRef, AsArray};
 use datafusion::arrow::datatypes::DataType;
 use datafusion::arrow::util::display::{ArrayFormatter, FormatOptions};
-use dlog_tools::format::records::envelope::Field;
+use dlog_format::records::envelope::Field;
 
 const FORMAT: FormatOptions<'_> = FormatOptions::new();
 

@@ -6,8 +6,8 @@ use crate::records::columns::in_double_quotes;
 use crate::records::parquet;
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::{Field, Schema, SchemaRef};
-use dlog_tools::cli::sql::{Format, QueryArgs};
-use dlog_tools::format::show::table;
+use dlog_format::cli::sql::{Format, QueryArgs};
+use dlog_format::show::table;
 use std::collections::BTreeSet;
 use std::mem::take;
 

@@ -1,7 +1,7 @@
 //! [`Prompt`]: reads statements from a terminal, with editing and a history.
 
 use crate::engine::script;
-use dlog_tools::format::out;
+use dlog_format::out;
 use rustyline::DefaultEditor;
 use rustyline::error::ReadlineError;
 use std::path::PathBuf;

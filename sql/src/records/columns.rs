@@ -7,8 +7,8 @@ use datafusion::arrow::datatypes::{self as arrow, DataType, Schema, SchemaRef, T
 use datafusion::sql::sqlparser::dialect::GenericDialect;
 use datafusion::sql::sqlparser::parser::Parser;
 use datafusion::sql::sqlparser::tokenizer::Token;
+use dlog_format::records::framing::Part;
 use dlog_schema::{FieldType, Temporal};
-use dlog_tools::format::records::framing::Part;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt;

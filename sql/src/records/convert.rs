@@ -14,8 +14,8 @@ use datafusion::arrow::array::{
 use datafusion::arrow::compute::cast;
 use datafusion::arrow::datatypes::{DataType, SchemaRef};
 use dlog_client::{ConsumedRecord, Record, TimestampMs};
-use dlog_tools::format::records::envelope::HeaderJson;
-use dlog_tools::format::records::framing::Part;
+use dlog_format::records::envelope::HeaderJson;
+use dlog_format::records::framing::Part;
 use std::borrow::Cow;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;

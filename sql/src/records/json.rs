@@ -6,8 +6,8 @@ use super::times::{self, DAY, Written};
 use chrono::Timelike;
 use dlog_client::Record;
 use dlog_core::filter::json_text::{self, Place};
+use dlog_format::records::framing::{self, Part};
 use dlog_schema::{Frame, Temporal};
-use dlog_tools::format::records::framing::{self, Part};
 use std::borrow::Cow;
 
 /// The digits of the largest integer of 64 bits.
@@ -108,7 +108,7 @@ pub fn time_of_day(json: &str) -> Option<i64> {
 }
 
 pub fn bytes(json: &str) -> Option<Vec<u8>> {
-    if json.starts_with('"') { dlog_tools::format::base64::decode(&text(json)) } else { None }
+    if json.starts_with('"') { dlog_format::base64::decode(&text(json)) } else { None }
 }
 
 /// The days since 1970.

@@ -12,7 +12,7 @@ use super::warnings::Warnings;
 use crate::error::Result;
 use dlog_client::v1::PartitionOffsets;
 use dlog_client::{ConsumedRecord, OffsetsQuery, OnGap, Record};
-use dlog_tools::format::records::framing::Part;
+use dlog_format::records::framing::Part;
 use futures::future::try_join_all;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeSet, HashMap};

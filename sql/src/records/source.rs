@@ -10,7 +10,7 @@ use dlog_client::{
     Client, ConsumedRecord, Consumer, ConsumerOptions, End, HeldBack, Offset, OffsetsQuery, OnGap, Start,
 };
 use dlog_core::{TopicId, text};
-use dlog_tools::cli::similar;
+use dlog_format::cli::similar;
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;

@@ -28,6 +28,6 @@ impl Warnings {
 
     /// Takes the warnings, and prints them on standard error.
     pub fn print(&self) {
-        self.take().iter().for_each(|text| dlog_tools::format::out::note(format!("warning: {text}")));
+        self.take().iter().for_each(|text| dlog_format::out::note(format!("warning: {text}")));
     }
 }

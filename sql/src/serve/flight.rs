@@ -16,7 +16,7 @@ use arrow_flight::{
     PollInfo, PutResult, SchemaResult, Ticket,
 };
 use datafusion::arrow::array::RecordBatch;
-use dlog_tools::format::base64;
+use dlog_format::base64;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
 use hyper_util::rt::{TokioExecutor, TokioIo};

@@ -7,10 +7,10 @@ use crate::records::decoder::Decoding;
 use crate::records::source::Source;
 use anyhow::Context;
 use dlog_client::{Client, ClientOptions, Login};
+use dlog_format::cli::sql::ServeArgs;
+use dlog_format::exit::ExitError;
 use dlog_protocol::tls::certificates::{CA, CERTIFICATE, KEY};
 use dlog_protocol::tls::{self, Chain, NODE_NAME};
-use dlog_tools::cli::sql::ServeArgs;
-use dlog_tools::format::exit::ExitError;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,7 +42,7 @@ impl Logins {
         let certs = args.certs.as_deref().map(read_certs).transpose();
         let (tls, login) = certs.map_err(|error| ExitError::usage(format!("can't use --certs: {error:#}")))?.unzip();
         let timeout = args.client.timeout();
-        let client = dlog_tools::cli::args::ClientArgs::lazy(
+        let client = dlog_format::cli::args::ClientArgs::lazy(
             ClientOptions::new(args.client.servers()).with_timeout(timeout),
             login,
         )?;

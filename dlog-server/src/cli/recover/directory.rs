@@ -11,6 +11,7 @@ use super::{refuse, reports};
 use crate::cli::stopped_node::StoppedNode;
 use anyhow::{Context, bail, ensure};
 use dlog_core::{LogId, ShardId, text};
+use dlog_format::out;
 use dlog_node::base::clock::wall_clock;
 use dlog_recovery::{Choices, Plan, Report, survey};
 use dlog_replication::bootstrap::group_zero_replica;
@@ -18,7 +19,6 @@ use dlog_storage::identity::{self, FROZEN_FILE, IDENTITY_FILE};
 use dlog_storage::space_keeper::with_room;
 use dlog_storage::state_store::rocks::StateDatabase;
 use dlog_storage::{Disk, Identity, StateStore, StorageError, StoreOptions};
-use dlog_tools::format::out;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 

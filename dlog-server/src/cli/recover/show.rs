@@ -2,11 +2,11 @@
 
 use super::RecoverArgs;
 use dlog_core::LogId;
+use dlog_format::out;
+use dlog_format::show::table;
 use dlog_node::base::names::name_of_log;
 use dlog_recovery::{Action, Choices, LogPlan, Plan};
-use dlog_tools::cli::backup::selection::list;
-use dlog_tools::format::out;
-use dlog_tools::format::show::table;
+use dlog_tools::backup::selection::list;
 use serde_json::{Value, json};
 
 pub enum Outcome {

@@ -4,8 +4,8 @@ use super::remains::Replica;
 use dlog_core::Offset;
 use dlog_recovery::salvage::Part;
 use dlog_replication::settings::REMOTE_STORAGE;
-use dlog_tools::cli::backup::missing::Why;
-use dlog_tools::cli::backup::{BatchWriter, Gap, TopicFile, Unconfirmed};
+use dlog_tools::backup::missing::Why;
+use dlog_tools::backup::{BatchWriter, Gap, TopicFile, Unconfirmed};
 use std::cmp::Reverse;
 
 /// Fills the file, and adds it to the topic as its next partition.

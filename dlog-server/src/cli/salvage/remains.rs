@@ -4,14 +4,14 @@ use crate::cli::stopped_node::StoppedNode;
 use anyhow::{Context, ensure};
 use dlog_core::limits::SHARDS_MAX;
 use dlog_core::{ClusterId, LogId, LogIndex, ReplicaId, ShardId, copy};
+use dlog_format::out;
 use dlog_recovery::recoveries_before;
 use dlog_recovery::salvage::Salvage;
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::{REPLICAS_DEFAULT, TopicInfo};
 use dlog_storage::inspect::ShardRemains;
 use dlog_storage::{OsDisk, identity};
-use dlog_tools::cli::backup::TopicFile;
-use dlog_tools::format::out;
+use dlog_tools::backup::TopicFile;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 

@@ -2,8 +2,8 @@
 //! own, because a name may be known in one network and not in another.
 
 use anyhow::{Context, bail, ensure};
+use dlog_format::addresses::Address;
 use dlog_replication::catalogue::CLIENT_LISTENERS_MAX;
-use dlog_tools::format::addresses::Address;
 
 /// The default of `--listen`.
 const LISTEN: &str = "127.0.0.1:7411";

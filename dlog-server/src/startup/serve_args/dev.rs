@@ -2,7 +2,7 @@
 
 use super::ServeArgs;
 use anyhow::ensure;
-use dlog_tools::cli::local_node::DEV_LISTEN;
+use dlog_format::cli::local_node::DEV_LISTEN;
 
 impl ServeArgs {
     pub(super) fn is_dev(&self) -> bool {

@@ -5,8 +5,8 @@
 use super::ServeArgs;
 use anyhow::{Context, anyhow, bail};
 use clap::{Args, Command, FromArgMatches};
-use dlog_tools::format::exit::{Exit, ExitError};
-use dlog_tools::format::spelling;
+use dlog_format::exit::{Exit, ExitError};
+use dlog_format::spelling;
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::path::Path;

@@ -3,10 +3,10 @@
 use super::ServeArgs;
 use super::client_listeners::{is_named, pair, to_listen_on};
 use anyhow::{bail, ensure};
+use dlog_format::addresses::{Address, check_host_port, parse_initial_cluster};
 use dlog_node::base::certificates::Certificates;
 use dlog_node::base::config::ClientListener;
 use dlog_node::base::listen_on::{ListenOn, is_local};
-use dlog_tools::format::addresses::{Address, check_host_port, parse_initial_cluster};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, ToSocketAddrs};
 

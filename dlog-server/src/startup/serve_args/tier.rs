@@ -1,9 +1,9 @@
 //! The flags of tiered storage, which `dlog serve` and `dlog dev` share.
 
 use super::parsed;
+use dlog_format::units;
 use dlog_node::base::config::TierConfig;
 use dlog_store::{Credentials, Location};
-use dlog_tools::format::units;
 
 #[derive(clap::Args, Debug, Default, Clone)]
 pub struct TierArgs {

@@ -2,8 +2,8 @@
 
 use dlog_core::TopicName;
 use dlog_core::limits::PARTITIONS_PER_TOPIC_MAX;
+use dlog_format::units;
 use dlog_replication::command::SetTopicDefaults;
-use dlog_tools::format::units;
 use std::collections::BTreeMap;
 
 /// Parses `--create-topics`. 0 stands for the default number of partitions.

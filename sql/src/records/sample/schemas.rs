@@ -7,8 +7,8 @@ use crate::records::decoder::{Decoder, VALUE, scalar_type};
 use crate::records::json;
 use crate::records::warnings::Warnings;
 use dlog_client::ConsumedRecord;
+use dlog_format::records::framing::Part;
 use dlog_schema::{Codec, FieldType, Forms, TopField};
-use dlog_tools::format::records::framing::Part;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 

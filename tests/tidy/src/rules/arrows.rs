@@ -26,6 +26,9 @@ const PROTOCOL: &str = "dlog-protocol";
 const CLIENT: &str = "dlog-client";
 const MEMORY: &str = "dlog-memory";
 const NODE: &str = "dlog-node";
+const FORMAT: &str = "dlog-format";
+const HTTP: &str = "dlog-http";
+const MIRROR: &str = "dlog-mirror";
 const TOOLS: &str = "dlog-tools";
 const SERVER: &str = "dlog-server";
 const SQL: &str = "dlog-sql";
@@ -50,7 +53,10 @@ const PLACES: &[Place] = &[
         uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, SHARD, GROUPS, TIER, RECOVERY, STORE, PROTOCOL, MEMORY],
         runtime: true,
     },
-    Place { name: TOOLS, uses: &[CORE, REPLICATION, SCHEMA, PROTOCOL, CLIENT, MEMORY], runtime: true },
+    Place { name: FORMAT, uses: &[CORE, SCHEMA, PROTOCOL, CLIENT], runtime: true },
+    Place { name: HTTP, uses: &[CORE, SCHEMA, PROTOCOL, CLIENT, MEMORY, FORMAT], runtime: true },
+    Place { name: MIRROR, uses: &[CORE, REPLICATION, PROTOCOL, CLIENT, FORMAT], runtime: true },
+    Place { name: TOOLS, uses: &[CORE, SCHEMA, PROTOCOL, CLIENT, FORMAT, HTTP, MIRROR], runtime: true },
     Place {
         name: SERVER,
         uses: &[
@@ -66,6 +72,8 @@ const PLACES: &[Place] = &[
             CLIENT,
             MEMORY,
             NODE,
+            FORMAT,
+            HTTP,
             TOOLS,
         ],
         runtime: true,
@@ -75,7 +83,7 @@ const PLACES: &[Place] = &[
         uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, SHARD, GROUPS, TIER, RECOVERY, CLIENT],
         runtime: false,
     },
-    Place { name: SQL, uses: &[CORE, SCHEMA, STORE, PROTOCOL, CLIENT, TOOLS], runtime: true },
+    Place { name: SQL, uses: &[CORE, SCHEMA, STORE, PROTOCOL, CLIENT, FORMAT], runtime: true },
     Place { name: "dlog-bench", uses: &[CORE, STORAGE, CONSENSUS, SHARD, "dlog-cluster-tests"], runtime: false },
     Place { name: "dlog-cluster-tests", uses: &[CORE, REPLICATION, PROTOCOL, CLIENT, "dlog-sim"], runtime: true },
     Place {
@@ -100,8 +108,12 @@ const KEPT_APART: &[(&str, &[&str], &str)] = &[
     ("object_store", &[STORE], "the clouds stand behind dlog-store's ObjectStore"),
     ("datafusion", &[SQL], "only `make sql` compiles the engine of SQL"),
     ("bincode", &[STORAGE, RECOVERY], "bincode writes only files that a node can rebuild"),
-    ("clap", &[TOOLS, SERVER, SQL, "dlog-bench"], "a node has no command line"),
-    ("anyhow", &[NODE, TOOLS, SERVER, SQL, "dlog-cluster-tests"], "a library names its errors (thiserror)"),
+    ("clap", &[FORMAT, TOOLS, SERVER, SQL, "dlog-bench"], "a node has no command line"),
+    (
+        "anyhow",
+        &[NODE, FORMAT, HTTP, MIRROR, TOOLS, SERVER, SQL, "dlog-cluster-tests"],
+        "a library names its errors (thiserror)",
+    ),
 ];
 
 /// Checks every manifest.

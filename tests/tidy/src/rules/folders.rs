@@ -5,7 +5,7 @@ use crate::rust::RustFile;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// In these crates, a top-level module may use only those that `lib.rs` declares before it.
-const ORDERED: &[&str] = &["dlog-node", "dlog-tools", "dlog-server"];
+const ORDERED: &[&str] = &["dlog-node", "dlog-server"];
 
 /// Finds paths that lead to a later top-level module. Tests may use any.
 pub fn check_order(files: &[RustFile]) -> Vec<Violation> {

@@ -4,7 +4,7 @@ use super::logs::{StoredLog, Unusable};
 use dlog_core::limits::PARTITIONS_PER_TOPIC_MAX;
 use dlog_core::{Offset, TopicId, TopicName};
 use dlog_tier::Origin;
-use dlog_tools::cli::backup::{concurrent, selection};
+use dlog_tools::backup::{concurrent, selection};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

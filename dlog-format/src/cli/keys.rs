@@ -1,0 +1,68 @@
+//! The flags for decryption, and how commands read the keys that their flags name.
+
+use crate::exit::ExitError;
+use crate::out;
+use dlog_client::Error;
+use dlog_client::encryption::{Decryption, PrivateKey, PublicKey};
+use dlog_core::TopicName;
+use std::path::PathBuf;
+
+#[derive(clap::Args, Debug)]
+pub struct DecryptArgs {
+    /// Decrypt and verify each record with one of these private keys. A record that is plain,
+    /// changed, misplaced, repeated or behind a gap is not printed, and ends the command with code 1
+    #[arg(long, value_name = "FILE", num_args = 1..)]
+    decrypt_with: Vec<PathBuf>,
+    /// Accept only records that one of these producers has signed. PUBLIC is a public key from `dlog
+    /// key`, or a file with one per line [default: accept any producer]
+    #[arg(long, value_name = "PUBLIC", num_args = 1.., requires = "decrypt_with")]
+    trust: Vec<String>,
+    /// Accept that encrypted records are missing, as they are in a compacted topic
+    #[arg(long, requires = "decrypt_with")]
+    allow_gaps: bool,
+    /// Name each record that fails verification on standard error, and continue
+    #[arg(long, requires = "decrypt_with")]
+    skip_unverified: bool,
+    /// Also accept records that were encrypted for this topic, and then copied or restored under
+    /// another name
+    #[arg(long, value_name = "NAME", requires = "decrypt_with")]
+    from_topic: Option<TopicName>,
+}
+
+impl DecryptArgs {
+    /// Reads the keys, if there are any.
+    ///
+    /// # Errors
+    /// A usage error that says what is wrong with which key.
+    pub fn read(&self) -> anyhow::Result<Option<Decryption>> {
+        if self.decrypt_with.is_empty() {
+            return Ok(None);
+        }
+        let keys = self.decrypt_with.iter().map(PrivateKey::read).collect::<Result<Vec<_>, _>>();
+        let mut decryption = keys.and_then(Decryption::with).map_err(refused("--decrypt-with"))?;
+        if !self.trust.is_empty() {
+            decryption = decryption.trust(public_keys("--trust", &self.trust)?);
+        }
+        if self.allow_gaps {
+            decryption = decryption.allow_gaps();
+        }
+        if self.skip_unverified {
+            decryption = decryption.skip_unverified(|record| out::note(format!("warning: skipped: {record}")));
+        }
+        if let Some(topic) = &self.from_topic {
+            decryption = decryption.from_topic(topic.as_str()).map_err(refused("--from-topic"))?;
+        }
+        Ok(Some(decryption))
+    }
+}
+
+/// Turns the library's refusal of a flag's value into a usage error.
+pub fn refused(flag: &'static str) -> impl Fn(Error) -> anyhow::Error {
+    move |error| ExitError::usage(format!("{flag}: {}", error.detail().message))
+}
+
+/// The keys of a flag whose values are public keys or files of them.
+pub fn public_keys(flag: &'static str, values: &[String]) -> anyhow::Result<Vec<PublicKey>> {
+    let lists = values.iter().map(|value| PublicKey::resolve(value)).collect::<Result<Vec<_>, _>>();
+    Ok(lists.map_err(refused(flag))?.concat())
+}

@@ -1,0 +1,62 @@
+//! [`LocalNode`]: the node whose variables a command has too, as in its container.
+
+use crate::addresses::Address;
+use crate::units;
+use dlog_client::Router;
+use std::path::Path;
+
+/// The default of `--listen` with `--dev`.
+pub const DEV_LISTEN: &str = "0.0.0.0:9092";
+/// Marks a data directory that `--dev` has made, and has its [`LocalNode`] as JSON.
+pub const DEV_FILE: &str = ".dev";
+
+#[derive(Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct LocalNode {
+    /// Where it is reached from its own machine.
+    pub address: String,
+    /// What it advertises, which may be a port that is mapped on another machine.
+    pub advertised: Vec<String>,
+}
+
+impl LocalNode {
+    /// `None` if this process has no variable that shows a node.
+    pub fn find() -> Option<LocalNode> {
+        let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
+        let noted = |dir: String| serde_json::from_slice(&std::fs::read(Path::new(&dir).join(DEV_FILE)).ok()?).ok();
+        // The file also knows the node's flags.
+        variable("DLOG_DATA_DIR").and_then(noted).or_else(|| {
+            let is_dev = variable("DLOG_DEV").is_some_and(|value| units::switch(&value) == Ok(true));
+            let listen = variable("DLOG_LISTEN").or_else(|| is_dev.then(|| DEV_LISTEN.to_owned()))?;
+            LocalNode::of(&listen, &variable("DLOG_ADVERTISE").unwrap_or_default())
+        })
+    }
+
+    fn of(listen: &str, advertise: &str) -> Option<LocalNode> {
+        let listeners = listen.split(',').filter_map(Address::split).filter(|address| address.port > 0);
+        // Version 0.5 always asked the default port, so a listener there stays the first choice.
+        let address = listeners.min_by_key(|address| address.port != 7411)?.on_own_machine();
+        let advertised = advertise.split(',').filter_map(Address::split).map(|address| address.to_string());
+        Some(LocalNode { address, advertised: advertised.collect() })
+    }
+
+    pub fn into_router(self) -> Router {
+        Router::new(move |to| std::future::ready(if self.advertised.contains(&to) { self.address.clone() } else { to }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_listener_is_reached_from_its_own_machine() {
+        for (listen, address) in [
+            ("PLAINTEXT://:9092", Some("127.0.0.1:9092")),
+            ("[::]:9092,db1:1", Some("[::1]:9092")),
+            ("db1:9092, 0.0.0.0:7411", Some("127.0.0.1:7411")),
+            ("127.0.0.1:0", None),
+        ] {
+            assert_eq!(LocalNode::of(listen, "").map(|node| node.address).as_deref(), address, "{listen}");
+        }
+    }
+}

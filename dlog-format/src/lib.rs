@@ -1,0 +1,26 @@
+//! How records, results, errors and units are read from people and shown to them.
+
+pub mod addresses;
+pub mod base64;
+pub mod cli;
+pub mod deletion;
+pub mod exit;
+pub mod out;
+pub mod records;
+pub mod schemas;
+pub mod show;
+pub mod spelling;
+pub mod units;
+
+use dlog_core::text::quote;
+use std::collections::BTreeMap;
+
+/// The risk of a promotion or a restore below level 6.
+pub const COUNTED_PRODUCERS: &str = "this cluster's upgrade to 0.5 isn't finished, so it can't tell the old cluster's \
+    producers from its own, and may lose their records; restart every producer, or run `dlog cluster finish-upgrade` first";
+
+/// The command that gives a cluster these defaults for new topics.
+pub fn defaults_command(config: &BTreeMap<String, String>) -> String {
+    let flags = config.iter().map(|(key, value)| format!("--config {}={}", quote(key), quote(value)));
+    format!("dlog cluster defaults {}", Vec::from_iter(flags).join(" "))
+}

@@ -1,0 +1,209 @@
+//! Shows queues and their jobs as text and as JSON.
+
+use crate::records::format::{RecordJson, RecordView};
+use crate::show::table;
+use crate::units::show_duration;
+use dlog_client::Isolation;
+use dlog_client::queue::{JobCounts, QueueDescription, QueuePartition, Settled, TakenJob};
+use dlog_core::text::escape;
+use serde::Serialize;
+use std::time::Duration;
+use utoipa::ToSchema;
+
+#[derive(Serialize, ToSchema)]
+#[schema(as = Queue)]
+pub struct QueueJson<'a> {
+    queue: &'a str,
+    topics: &'a [String],
+    /// The number of further topics that the caller may not see. The sums include their jobs
+    hidden_topics: u32,
+    settings: SettingsJson<'a>,
+    #[serde(flatten)]
+    jobs: CountsJson,
+    /// Whether so many jobs are unfinished that only retries are handed out
+    full: bool,
+    #[schema(inline)]
+    partitions: Vec<PartitionJson<'a>>,
+}
+
+#[derive(Serialize, ToSchema)]
+#[schema(as = QueueSettings)]
+struct SettingsJson<'a> {
+    lock_ms: u64,
+    deliveries: u32,
+    max_locked: u32,
+    retry_delay_ms: u64,
+    #[schema(required)]
+    dead_letter: Option<&'a str>,
+    isolation: &'static str,
+}
+
+#[derive(Serialize, ToSchema)]
+#[schema(as = JobCounts)]
+struct CountsJson {
+    /// Null if a partition's leader didn't answer
+    #[schema(required)]
+    ready: Option<u64>,
+    locked: u64,
+    delayed: u64,
+    /// Dead, and not yet in the dead-letter topic
+    dying: u64,
+    dead: u64,
+    /// Deleted before they were finished
+    lost: u64,
+}
+
+#[derive(Serialize, ToSchema)]
+struct PartitionJson<'a> {
+    topic: &'a str,
+    partition: u32,
+    /// The first unfinished offset
+    start: u64,
+    /// The first offset that was never handed out
+    next: u64,
+    #[serde(flatten)]
+    jobs: CountsJson,
+    /// Why dying jobs can't be copied
+    #[schema(required)]
+    dead_letter_error: Option<&'a str>,
+}
+
+#[derive(Serialize, ToSchema)]
+#[schema(as = Job)]
+pub struct JobJson<'a> {
+    #[serde(flatten)]
+    record: RecordJson<'a>,
+    /// From 1
+    delivery: u32,
+    lock_ms: u64,
+    receipt: &'a str,
+}
+
+#[derive(Serialize, ToSchema)]
+#[schema(as = Settlements)]
+pub struct ResultsJson<'a> {
+    #[schema(inline)]
+    results: Vec<ResultJson<'a>>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct ResultJson<'a> {
+    receipt: &'a str,
+    /// ok, or lock_lost if the lock had ended and nothing was changed
+    result: &'static str,
+}
+
+impl CountsJson {
+    fn new(JobCounts { ready, locked, delayed, dying, dead, lost, .. }: JobCounts) -> Self {
+        CountsJson { ready, locked, delayed, dying, dead, lost }
+    }
+}
+
+impl<'a> QueueJson<'a> {
+    pub fn new(queue: &'a QueueDescription) -> Self {
+        let partition = |one: &'a QueuePartition| PartitionJson {
+            topic: &one.topic,
+            partition: one.partition,
+            start: one.start.0,
+            next: one.next.0,
+            jobs: CountsJson::new(one.jobs),
+            dead_letter_error: one.trouble.as_deref(),
+        };
+        let settings = SettingsJson {
+            lock_ms: queue.lock.as_millis() as u64,
+            deliveries: queue.deliveries,
+            max_locked: queue.max_locked,
+            retry_delay_ms: queue.retry_delay.as_millis() as u64,
+            dead_letter: queue.dead_letter.as_deref(),
+            isolation: isolation(queue),
+        };
+        QueueJson {
+            queue: &queue.queue,
+            topics: &queue.topics,
+            hidden_topics: queue.hidden_topics,
+            settings,
+            jobs: CountsJson::new(queue.jobs),
+            full: queue.is_full,
+            partitions: queue.partitions.iter().map(partition).collect(),
+        }
+    }
+}
+
+impl<'a> JobJson<'a> {
+    pub fn new(job: &'a TakenJob) -> Self {
+        let view = RecordView {
+            topic: &job.topic,
+            partition: job.partition,
+            offset: job.offset.0,
+            timestamp_ms: job.record.timestamp.0,
+            key: job.record.key.as_ref(),
+            value: job.record.value.as_ref(),
+            headers: &job.record.headers,
+            schemas: Default::default(),
+        };
+        let lock_ms = job.lock.as_millis() as u64;
+        JobJson { record: RecordJson::new(&view, None), delivery: job.delivery, lock_ms, receipt: &job.receipt }
+    }
+}
+
+impl<'a> ResultsJson<'a> {
+    pub fn new(receipts: &'a [String], results: &[Settled]) -> Self {
+        let result = |(receipt, settled): (&'a String, &Settled)| ResultJson {
+            receipt,
+            result: if *settled == Settled::Ok { "ok" } else { "lock_lost" },
+        };
+        ResultsJson { results: receipts.iter().zip(results).map(result).collect() }
+    }
+}
+
+fn isolation(queue: &QueueDescription) -> &'static str {
+    if queue.isolation == Isolation::Committed { "committed" } else { "uncommitted" }
+}
+
+/// A setting's duration, without rounding.
+fn exactly(duration: Duration) -> String {
+    let shown = show_duration(duration);
+    if crate::units::duration(&shown) == Ok(duration) { shown } else { format!("{}ms", duration.as_millis()) }
+}
+
+/// `queue describe` as text.
+pub fn describe_text(queue: &QueueDescription) -> String {
+    let counts = |JobCounts { ready, locked, delayed, dying, dead, lost, .. }: JobCounts| {
+        let ready = ready.map_or_else(|| "unknown".to_owned(), |ready| ready.to_string());
+        [ready].into_iter().chain([locked, delayed, dying, dead, lost].map(|count| count.to_string()))
+    };
+    let states = ["ready", "locked", "delayed", "dying", "dead", "lost"];
+    let sums = Vec::from_iter(counts(queue.jobs).zip(states).map(|(count, state)| format!("{count} {state}")));
+    let mut text = format!(
+        "{}  {}\nlock {}, deliveries {}, max locked {}, retry delay {}, dead letter {}, isolation {}\n",
+        escape(&queue.queue),
+        sums.join(", "),
+        exactly(queue.lock),
+        queue.deliveries,
+        queue.max_locked,
+        exactly(queue.retry_delay),
+        queue.dead_letter.as_deref().unwrap_or("none"),
+        isolation(queue),
+    );
+    let row = |one: &QueuePartition| {
+        let place = [one.topic.clone(), one.partition.to_string(), one.start.to_string(), one.next.to_string()];
+        place.into_iter().chain(counts(one.jobs)).collect()
+    };
+    let headings = ["TOPIC", "PARTITION", "START", "NEXT", "READY", "LOCKED", "DELAYED", "DYING", "DEAD", "LOST"];
+    text += &table::render(&headings, &Vec::from_iter(queue.partitions.iter().map(row)));
+    text.extend(warnings(queue).into_iter().map(|warning| format!("warning: {warning}\n")));
+    text
+}
+
+/// What keeps a queue from working, as far as its description shows it.
+pub fn warnings(queue: &QueueDescription) -> Vec<String> {
+    let missing = queue.topics.iter().filter(|topic| queue.partitions.iter().all(|one| one.topic != **topic));
+    let missing =
+        missing.map(|topic| format!("topic {topic} doesn't exist; a new one of that name is read from its start"));
+    let uncopied = queue.partitions.iter().find_map(|one| one.trouble.as_ref());
+    let uncopied = uncopied.map(|why| format!("dead jobs wait for the dead-letter topic: {}", escape(why)));
+    let full = queue.is_full.then(|| "so many jobs are unfinished that only retries are handed out".to_owned());
+    let hidden =
+        (queue.hidden_topics > 0).then(|| format!("this login may not see {} of its topics", queue.hidden_topics));
+    missing.chain(uncopied).chain(full).chain(hidden).collect()
+}

@@ -1,0 +1,189 @@
+//! Work queues over HTTP. The JSON is that of `dlog queue`.
+
+use super::problem::Problem;
+use super::response::{HttpResponse, HttpResult};
+use super::routes::{Call, within};
+use super::topics::parsed_within;
+use dlog_client::queue::{Queue, QueueSettings, Verdict};
+use dlog_client::{Client, Isolation, Outcome};
+use dlog_core::limits::KIB;
+use dlog_core::queue::{JOBS_MAX, WAIT_MAX};
+use dlog_format::records::range;
+use dlog_format::show::queue::{JobJson, QueueJson, ResultsJson};
+use dlog_format::units;
+use serde::{Deserialize, Deserializer, Serialize};
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::time::Duration;
+use utoipa::ToSchema;
+
+/// Enough for the most receipts, also with white space.
+const BODY_BYTES_MAX: usize = 256 * KIB;
+/// The most queues whose leaders are remembered for one login.
+const QUEUES_MAX: usize = 256;
+
+/// The queues of one login. Its takes share their waits.
+#[derive(Default)]
+pub struct Queues(Mutex<BTreeMap<String, Queue>>);
+
+impl Queues {
+    fn get(&self, client: &Client, name: &str) -> Queue {
+        let mut known = self.0.lock().expect("no holder panics");
+        if known.len() >= QUEUES_MAX && !known.contains_key(name) {
+            known.clear();
+        }
+        known.entry(name.to_owned()).or_insert_with(|| client.queue(name)).clone()
+    }
+
+    /// After an error, the next take learns the queue's topics again.
+    fn forget(&self, name: &str) {
+        self.0.lock().expect("no holder panics").remove(name);
+    }
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = QueueChange)]
+pub struct ChangeJson {
+    /// Topics to add. A new queue needs one
+    #[serde(default)]
+    topics: Vec<String>,
+    /// Where to begin in them: earliest (the default), latest or @TIME
+    #[schema(nullable = false)]
+    from: Option<String>,
+    #[serde(default)]
+    #[schema(inline)]
+    settings: NewSettingsJson,
+}
+
+/// Those that are left out stay as they are
+#[derive(Default, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct NewSettingsJson {
+    #[schema(minimum = 1000, maximum = 43200000, nullable = false)]
+    lock_ms: Option<u64>,
+    #[schema(minimum = 2, maximum = 1000, nullable = false)]
+    deliveries: Option<u32>,
+    #[schema(minimum = 1, maximum = 10000, nullable = false)]
+    max_locked: Option<u32>,
+    #[schema(maximum = 3600000, nullable = false)]
+    retry_delay_ms: Option<u64>,
+    /// Null or empty for none
+    #[serde(default, deserialize_with = "null_as_empty")]
+    dead_letter: Option<String>,
+    #[schema(inline, nullable = false)]
+    isolation: Option<IsolationJson>,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+enum IsolationJson {
+    Committed,
+    Uncommitted,
+}
+
+fn null_as_empty<'de, D: Deserializer<'de>>(json: D) -> Result<Option<String>, D::Error> {
+    Option::<String>::deserialize(json).map(|text| Some(text.unwrap_or_default()))
+}
+
+#[derive(Serialize, ToSchema)]
+#[schema(as = Jobs)]
+pub struct JobsJson<'a> {
+    jobs: Vec<JobJson<'a>>,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = Receipts)]
+pub struct ReceiptsJson {
+    #[schema(max_items = 1000)]
+    receipts: Vec<String>,
+}
+
+pub async fn describe(call: Call) -> HttpResult {
+    call.query.end()?;
+    Ok(HttpResponse::json(&QueueJson::new(&call.admin().describe_queue(call.name()).await?)))
+}
+
+/// As [`describe`], for names that don't survive in a path.
+pub async fn describe_by_query(mut call: Call) -> HttpResult {
+    let name = call.query.one("name")?.filter(|name| !name.is_empty());
+    call.names = vec![name.ok_or_else(|| Problem::invalid("name is missing; write queue?name=thumbnails"))?];
+    describe(call).await
+}
+
+pub async fn put(mut call: Call) -> HttpResult {
+    let ChangeJson { topics, from, settings: new } = parsed_within(&mut call, BODY_BYTES_MAX).await?;
+    if from.is_some() && topics.is_empty() {
+        return Err(Problem::invalid("from says where to begin in the topics of the same request, and there are none"));
+    }
+    let from = range::beginning(from.as_deref().unwrap_or("earliest"), units::now_ms()).map_err(Problem::invalid)?;
+    let mut settings = QueueSettings::default();
+    settings.lock = new.lock_ms.map(Duration::from_millis);
+    settings.deliveries = new.deliveries;
+    settings.max_locked = new.max_locked;
+    settings.retry_delay = new.retry_delay_ms.map(Duration::from_millis);
+    settings.dead_letter = new.dead_letter;
+    settings.isolation = new.isolation.map(|isolation| match isolation {
+        IsolationJson::Committed => Isolation::Committed,
+        IsolationJson::Uncommitted => Isolation::Uncommitted,
+    });
+    settings.from = (!topics.is_empty()).then(|| from.start());
+    match Vec::from_iter(topics.iter().map(String::as_str)).as_slice() {
+        [] => call.admin().alter_queue(call.name(), &[], &settings).await?,
+        topics => call.admin().ensure_queue(call.name(), topics, &settings).await?,
+    }
+    // The change is made, whatever becomes of its description.
+    describe(call).await.map_err(|_| Problem::timed_out(Outcome::Unknown))
+}
+
+/// A take must end with its client, or it would lock a job that nobody gets.
+pub fn is_take(path: &str) -> bool {
+    path.starts_with("/v1/queues/") && path.ends_with("/take") && path.matches('/').count() == 4
+}
+
+pub async fn take(mut call: Call) -> HttpResult {
+    let count = call.query.number("count", 1..=JOBS_MAX)?.unwrap_or(1);
+    let max_wait = call.query.read("max_wait", units::duration)?.unwrap_or_default();
+    call.query.end()?;
+    if max_wait > WAIT_MAX || max_wait >= call.timeout {
+        return Err(Problem::invalid(format!("max_wait is {WAIT_MAX:?} at most, and less than the timeout")));
+    }
+    if !matches!(call.body.whole().await?.trim_ascii(), b"" | b"{}") {
+        return Err(Problem::invalid("this call has no body; write take?count=10&max_wait=5s"));
+    }
+    let queue = call.caller.queues.get(&call.caller.client, call.name());
+    let jobs = tokio::select! {
+        // A take that is dropped gives its jobs back.
+        jobs = within(call.timeout, Outcome::Rejected, queue.take(count, max_wait)) => jobs,
+        () = call.gateway.closing.cancelled() => Err(Problem::unavailable("the node is shutting down")),
+    };
+    let jobs = jobs.inspect_err(|_| call.caller.queues.forget(call.name()))?;
+    Ok(HttpResponse::json(&JobsJson { jobs: jobs.iter().map(JobJson::new).collect() }))
+}
+
+pub async fn accept(call: Call) -> HttpResult {
+    settle(call, Verdict::Accept).await
+}
+
+pub async fn renew(call: Call) -> HttpResult {
+    settle(call, Verdict::Renew).await
+}
+
+pub async fn release(mut call: Call) -> HttpResult {
+    let delay = call.query.read("delay", units::duration)?;
+    settle(call, delay.map_or(Verdict::Release, Verdict::ReleaseAfter)).await
+}
+
+pub async fn reject(mut call: Call) -> HttpResult {
+    let reason = call.query.one("reason")?.unwrap_or_default();
+    settle(call, Verdict::Reject(reason)).await
+}
+
+async fn settle(mut call: Call, verdict: Verdict) -> HttpResult {
+    let ReceiptsJson { receipts } = parsed_within(&mut call, BODY_BYTES_MAX).await?;
+    let queue = call.caller.client.queue(call.name());
+    let settled = queue.settle(receipts.iter().map(|receipt| (receipt, verdict.clone())));
+    let results = within(call.timeout, Outcome::Unknown, settled).await?;
+    Ok(HttpResponse::json(&ResultsJson::new(&receipts, &results)))
+}

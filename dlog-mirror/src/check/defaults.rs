@@ -1,0 +1,68 @@
+//! Translates a broker's settings into dlog's defaults for new topics.
+
+use dlog_format::defaults_command;
+use dlog_replication::TopicSettings;
+use dlog_replication::command::SetTopicDefaults;
+use dlog_replication::settings::Setting;
+use std::collections::BTreeMap;
+
+/// What decides which records a topic takes and keeps. Of the three units of retention, Kafka uses the
+/// last that has a value.
+const KEYS: [&str; 13] = [
+    "num.partitions",
+    "default.replication.factor",
+    "log.retention.hours",
+    "log.retention.minutes",
+    "log.retention.ms",
+    "log.retention.bytes",
+    "log.cleanup.policy",
+    "log.cleaner.delete.retention.ms",
+    "log.cleaner.min.compaction.lag.ms",
+    "log.cleaner.max.compaction.lag.ms",
+    "log.cleaner.min.cleanable.ratio",
+    "log.message.timestamp.type",
+    "message.max.bytes",
+];
+
+/// `None` if dlog's own defaults do the same.
+pub fn command(broker: &BTreeMap<String, String>) -> Option<String> {
+    let mut config = BTreeMap::new();
+    for (key, value) in KEYS.into_iter().filter_map(|key| Some((key, broker.get(key)?))) {
+        let value =
+            Setting::of_broker(key).and_then(|it| it.values.parse_kafka(value)).unwrap_or_else(|| value.clone());
+        let Ok(set) = SetTopicDefaults::requested(&[(key.to_owned(), value.clone())].into()) else {
+            // The command then refuses it with the cause.
+            config.insert(key.to_owned(), value);
+            continue;
+        };
+        // Kafka's default of one replica must not replace dlog's three.
+        for (name, count, own) in [("partitions", set.partitions, 1), ("replicas", set.replicas, 3)] {
+            if count > Some(own) {
+                config.insert(name.to_owned(), value.clone());
+            }
+        }
+        for (setting, value) in set.settings.all_own() {
+            if value == TopicSettings::default().value(setting) {
+                config.remove(setting.name);
+            } else {
+                config.insert(setting.name.to_owned(), value);
+            }
+        }
+    }
+    (!config.is_empty()).then(|| defaults_command(&config))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_finest_unit_counts_and_no_replica_is_lost() {
+        let of = |pairs: &[(&str, &str)]| {
+            command(&pairs.iter().map(|(key, it)| (key.to_string(), it.to_string())).collect())
+        };
+        let (week, one_replica) = (("log.retention.hours", "168"), ("default.replication.factor", "1"));
+        assert_eq!(of(&[week, one_replica]).as_deref(), Some("dlog cluster defaults --config retention.ms=604800000"));
+        assert_eq!(of(&[week, ("log.retention.ms", "-1"), ("log.message.timestamp.type", "CreateTime")]), None);
+    }
+}

@@ -1,0 +1,302 @@
+//! `dlog cluster restore`: restores topics into a cluster that doesn't have them, or has part of
+//! them from an earlier attempt.
+
+mod check;
+mod committed_offsets;
+mod comparing;
+mod filling;
+mod keeping;
+mod packing;
+mod plan;
+mod queues;
+mod renaming;
+mod report;
+mod survey;
+mod tiering;
+
+use super::archive::batches::{Damage, Extent};
+use super::archive::groups::GroupFile;
+use super::archive::{Archive, TopicFile, users};
+use super::meter::Meter;
+use super::replicas::Replicas;
+use super::{concurrent, topics};
+use crate::queue_losses::Queues;
+use anyhow::{Context, bail, ensure};
+use dlog_client::v1::CopyNote;
+use dlog_client::{Client, ErrorCode, Isolation};
+use dlog_core::{TopicId, TopicName};
+use dlog_format::cli::{ClientArgs, Output, runtime};
+use dlog_format::exit::{Exit, ExitError};
+use dlog_format::out;
+use filling::PartitionRestore;
+use plan::{Planner, TopicPlan};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use survey::Inventory;
+use tokio::sync::Mutex;
+
+#[derive(clap::Args, Debug)]
+pub struct RestoreArgs {
+    /// Directory created by `dlog cluster backup`
+    dir: PathBuf,
+    /// Restore only this topic; can be repeated [default: all topics]
+    #[arg(long, value_name = "NAME")]
+    topic: Vec<TopicName>,
+    /// Restore the one topic that --topic names under this name
+    #[arg(long = "as", value_name = "NEW", requires = "topic")]
+    new_name: Option<TopicName>,
+    /// Give each record the offset that it had [default: offsets begin at 0, without gaps]
+    #[arg(long)]
+    keep_offsets: bool,
+    /// Check every file and show what would be done, without changing anything
+    #[arg(long)]
+    dry_run: bool,
+    /// Only check every file and list the topics; needs no cluster
+    #[arg(long, conflicts_with_all = ["dry_run", "new_name"])]
+    check: bool,
+    #[command(flatten)]
+    client: ClientArgs,
+    #[command(flatten)]
+    output: Output,
+}
+
+struct Restore {
+    args: RestoreArgs,
+    client: Client,
+    archive: Arc<Archive>,
+    /// Held while tiering is turned on, because the first tiered topic chooses the cluster's store.
+    enabling_tiering: Mutex<()>,
+}
+
+pub fn run(args: RestoreArgs) -> anyhow::Result<Exit> {
+    if args.new_name.is_some() && args.topic.len() > 1 {
+        return Err(ExitError::usage("--as renames one topic: give --topic once, and run the command for each topic"));
+    }
+    if args.check { runtime::run_local(false, move |_| check::check(&args)) } else { runtime::run(restore(args)) }
+}
+
+async fn restore(args: RestoreArgs) -> anyhow::Result<Exit> {
+    let archive = Arc::new(Archive::for_restore(&args.dir)?);
+    // The records of open and aborted transactions take offsets too, so a restore must see them.
+    let client = args.client.connect().await?.with_isolation(Isolation::Uncommitted);
+    let dry_run = args.dry_run;
+    let restore = Arc::new(Restore { args, client, archive, enabling_tiering: Mutex::default() });
+    tokio::select! {
+        result = restore.run() => result,
+        () = runtime::interrupted() => {
+            out::note(if dry_run { "interrupted" } else { "interrupted; run the same command again to resume" });
+            Ok(Exit::Interrupted)
+        }
+    }
+}
+
+impl Restore {
+    async fn run(self: Arc<Self>) -> anyhow::Result<Exit> {
+        let mut survey = Inventory::of(&self.archive, &self.args.topic)?;
+        let plans = self.plans(std::mem::take(&mut survey.topics)).await?;
+        report::warn(&plans);
+        report::warn_of_gaps(&survey);
+        tokio::task::block_in_place(|| plans.iter().for_each(|plan| renaming::warn(&self.archive, plan)));
+        self.warn_of_other_queues(&plans, &survey.groups).await;
+        if self.args.dry_run {
+            for plan in &plans {
+                tiering::enable(&self.client, plan, true).await?;
+            }
+            let topics = Vec::from_iter(plans.iter().map(|plan| &plan.topic));
+            survey.damaged = tokio::task::block_in_place(|| survey::check_records(&self.archive, &topics))?;
+        } else {
+            let complete = self.execute(&plans, survey.groups.clone().into(), &mut survey.damaged).await?;
+            let moved = committed_offsets::restore(&self.client, &self.archive, &survey.groups, &complete).await?;
+            if moved > 0 {
+                out::note(format!("consumer groups whose committed offsets were restored: {moved}"));
+            }
+        }
+        users::restore(&self.client, std::mem::take(&mut survey.users), self.args.dry_run).await?;
+        super::archive::defaults::restore(&self.client, &survey.defaults, self.args.dry_run).await?;
+        report::print(&self.args, &plans, &survey)?;
+        report::print_damage(&survey);
+        match survey.problems() {
+            0 => Ok(Exit::Done),
+            files if self.args.dry_run => bail!("damaged files in the backup: {files}"),
+            files => bail!(
+                "damaged files in the backup: {files}; the records before the damage and all other files \
+                 were restored. Replace the damaged files with intact copies, then run the same command \
+                 again to resume"
+            ),
+        }
+    }
+
+    /// A queue that has no start in the backup reads a restored topic from its beginning.
+    async fn warn_of_other_queues(&self, plans: &[TopicPlan], groups: &[GroupFile]) {
+        if plans.iter().all(|plan| plan.missing_records() == 0) {
+            return;
+        }
+        let queues = Queues::find(&self.client).await;
+        for plan in plans.iter().filter(|plan| plan.missing_records() > 0) {
+            let has_start = |queue: &str| {
+                groups.iter().any(|it| it.group == queue && it.positions.iter().any(|at| at.is_in(&plan.topic)))
+            };
+            queues.of_restore(&plan.name, plan.missing_records(), has_start).into_iter().for_each(out::note);
+        }
+    }
+
+    /// Plans each topic. Fails as a whole if one topic can't be restored.
+    async fn plans(&self, saved: Vec<TopicFile>) -> anyhow::Result<Vec<TopicPlan>> {
+        let there = topics::current(&self.client).await?;
+        let nodes = usable_nodes(&self.client).await.context("can't list the nodes")?;
+        let (timeout, keeps_offsets) = (self.args.client.timeout(), self.args.keep_offsets);
+        let planner =
+            Planner { client: self.client.clone(), archive: Arc::clone(&self.archive), timeout, nodes, keeps_offsets };
+        let jobs = Vec::from_iter(saved.into_iter().map(|topic| {
+            let name = self.args.new_name.as_ref().map_or_else(|| topic.name.clone(), TopicName::to_string);
+            let id = there.get(&name).map(|shape| shape.id);
+            planner.clone().plan(topic, name, id)
+        }));
+        let (mut plans, mut refused) = (Vec::new(), Vec::new());
+        for planned in concurrent::topics(jobs).await? {
+            match planned {
+                Ok(plan) => plans.push(plan),
+                Err(why) => refused.push(why),
+            }
+        }
+        if refused.is_empty() {
+            return Ok(plans);
+        }
+        // No advice to delete the topic: it may have the only copy of its records.
+        let message = format!(
+            "nothing was restored: {}\nnext: restore under another name with --topic NAME --as NEW, or into another \
+             cluster, or name the other topics with --topic",
+            refused.join("; ")
+        );
+        Err(ExitError { exit: Exit::Unsafe, message }.into())
+    }
+
+    /// Restores the records. Returns the topics that have all of theirs now.
+    async fn execute<'a>(
+        self: &Arc<Self>,
+        plans: &'a [TopicPlan],
+        groups: Arc<[GroupFile]>,
+        damaged: &mut Vec<Damage>,
+    ) -> anyhow::Result<Vec<&'a TopicPlan>> {
+        let share = |plan: &TopicPlan| {
+            let parts = plan.topic.partitions.iter().zip(&plan.missing);
+            let bytes =
+                |(has, missing): (&Extent, &u64)| has.bytes as f64 * *missing as f64 / has.records.max(1) as f64;
+            parts.map(bytes).sum::<f64>() as u64
+        };
+        let meter = Arc::new(Meter::new(plans.iter().map(share).sum()));
+        let one_topic = |plan: &TopicPlan| Arc::clone(self).one_topic(plan.clone(), groups.clone(), Arc::clone(&meter));
+        let jobs = Vec::from_iter(plans.iter().map(one_topic));
+        let mut complete = Vec::new();
+        for (plan, (id, found)) in plans.iter().zip(concurrent::topics(jobs).await?) {
+            if found.is_empty() {
+                complete.push((plan, id));
+            }
+            damaged.extend(found);
+        }
+        meter.finish();
+        // Committed offsets are set by topic name.
+        let now = topics::current(&self.client).await?;
+        for (plan, id) in &complete {
+            check_id(plan, *id, now.get(&plan.name).map(|shape| shape.id))?;
+        }
+        Ok(complete.into_iter().map(|(plan, _)| plan).collect())
+    }
+
+    /// Restores the records and settings of a topic. Returns its id, and the damage in its files.
+    async fn one_topic(
+        self: Arc<Self>,
+        plan: TopicPlan,
+        groups: Arc<[GroupFile]>,
+        meter: Arc<Meter>,
+    ) -> anyhow::Result<(TopicId, Vec<Damage>)> {
+        let cannot = || format!("can't restore topic {}", plan.name);
+        let id = self.prepare(&plan).await.with_context(cannot)?;
+        if !plan.is_done() {
+            self.note_origin(&plan.name, id).await.with_context(cannot)?;
+            committed_offsets::start_queues(&self.client, &self.archive, &groups, &plan).await.with_context(cannot)?;
+        }
+        let damaged =
+            if plan.is_done() { Vec::new() } else { self.fill(&plan, id, &meter).await.with_context(cannot)? };
+        Ok((id, damaged))
+    }
+
+    /// Makes a topic refuse producers of the backup's cluster that it couldn't tell from others.
+    async fn note_origin(&self, name: &str, id: TopicId) -> anyhow::Result<()> {
+        if self.client.cluster_id().is_some_and(|id| id.to_string() == self.archive.cluster_id) {
+            return Ok(());
+        }
+        let note = CopyNote { topic: name.to_owned(), topic_id: id.0, is_restored: true, ..CopyNote::default() };
+        match self.client.admin().note_copies(vec![note]).await {
+            Err(error) if error.code() == ErrorCode::Unsupported => {
+                static WARNING: std::sync::Once = std::sync::Once::new();
+                WARNING.call_once(|| out::note(format!("warning: {}", dlog_format::COUNTED_PRODUCERS)));
+                Ok(())
+            }
+            noted => Ok(noted?),
+        }
+    }
+
+    /// Creates the topic, or gives it the partitions and settings that the restore needs.
+    async fn prepare(&self, plan: &TopicPlan) -> anyhow::Result<TopicId> {
+        let (admin, name) = (self.client.admin(), &plan.name);
+        let Some(id) = plan.there else { return Ok(TopicId(admin.create_topic(plan.new_topic()).await?.topic_id)) };
+        if !plan.is_done() {
+            check_id(plan, id, topics::current_id(&self.client, name).await?)?;
+            admin.alter_topic(name, plan.restore_settings(), false).await?;
+        }
+        if plan.new_partitions > 0 {
+            admin.add_partitions(name, plan.topic.partitions.len() as u32, false).await?;
+        }
+        Ok(id)
+    }
+
+    async fn fill(&self, plan: &TopicPlan, id: TopicId, meter: &Arc<Meter>) -> anyhow::Result<Vec<Damage>> {
+        let (admin, topic) = (self.client.admin(), &plan.topic);
+        let tiering = {
+            let _alone = self.enabling_tiering.lock().await;
+            tiering::enable(&self.client, plan, false).await?
+        };
+        // A leader that knows a new topic knows the settings that it was created with.
+        let config = if plan.there.is_some() { plan.restore_settings() } else { BTreeMap::new() };
+        let name = TopicName::new(&plan.name)?;
+        let lacking =
+            topic.partitions.iter().zip(&plan.missing).filter(|(_, missing)| **missing > 0 || plan.keeps_offsets);
+        let jobs = lacking.map(|(has, _)| {
+            let (client, timeout) = (self.client.clone(), self.args.client.timeout());
+            let replicas = Replicas { client, topic: name.clone(), id, partition: has.partition, timeout };
+            let path = self.archive.partition_path(&topic.name, has.partition);
+            let restore =
+                PartitionRestore { replicas, config: config.clone(), path, has: *has, meter: Arc::clone(meter) };
+            let (keeps_offsets, offsets) = (plan.keeps_offsets, topic.offsets(has));
+            async move { if keeps_offsets { keeping::fill(restore, offsets).await } else { restore.run().await } }
+        });
+        let filled = concurrent::partitions(jobs.collect::<Vec<_>>()).await?;
+        let damaged: Vec<Damage> = filled.into_iter().flatten().collect();
+        if damaged.is_empty() {
+            // The real settings come last: the restored records are old, and retention could delete
+            // them during the restore.
+            admin.alter_topic(&plan.name, plan.final_settings().into_iter().chain(tiering).collect(), false).await?;
+        }
+        Ok(damaged)
+    }
+}
+
+/// Fails unless the topic's name still stands for the planned id.
+fn check_id(plan: &TopicPlan, planned: TopicId, now: Option<TopicId>) -> anyhow::Result<()> {
+    ensure!(now == Some(planned), "topic {} was deleted while the restore ran", plan.name);
+    Ok(())
+}
+
+/// How many nodes can hold replicas.
+async fn usable_nodes(client: &Client) -> Result<u32, dlog_client::Error> {
+    let count = match client.admin().nodes().await {
+        // A login without a role may create its topics, but doesn't see the nodes' states.
+        Err(error) if error.code() == ErrorCode::PermissionDenied => {
+            client.admin().metadata(&[], false).await?.nodes.len()
+        }
+        nodes => nodes?.iter().filter(|node| node.state != "decommissioning").count(),
+    };
+    Ok(count as u32)
+}

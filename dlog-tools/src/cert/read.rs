@@ -1,0 +1,50 @@
+//! Shows certificates.
+
+use anyhow::Context;
+use dlog_client::Login;
+use dlog_core::text::escape;
+use dlog_format::cli::{Output, login_file};
+use dlog_format::exit::Exit;
+use dlog_format::out;
+use dlog_protocol::tls::certificates::Fields;
+use dlog_protocol::tls::{self, Chain};
+use serde_json::json;
+use std::path::Path;
+
+/// The certificates in a PEM file, or in an admin's login.
+pub fn of_file(path: &Path) -> anyhow::Result<Chain> {
+    let bytes = std::fs::read(path).with_context(|| format!("can't read {}", path.display()))?;
+    let chain = match Login::parse(&String::from_utf8_lossy(&bytes)) {
+        Ok(login) => {
+            login_file::chain(&login)?.context("it is a user's login: see `dlog login show` and `dlog token revoke`")
+        }
+        Err(_) => Chain::from_pem(&bytes).map_err(anyhow::Error::from),
+    };
+    chain.with_context(|| format!("{} has no certificate of its own", path.display()))
+}
+
+/// Prints the certificates of a file or a running node.
+pub async fn show(of: &str, output: Output) -> anyhow::Result<Exit> {
+    let chain = match Path::new(of).exists() {
+        true => of_file(Path::new(of))?,
+        false => tls::shown_by(of).await.with_context(|| format!("{of} is neither a file nor a node that uses TLS"))?,
+    };
+    let (mut text, mut documents) = (String::new(), Vec::new());
+    for link in chain.links() {
+        let (Fields { from, until, names, is_ca, subject, .. }, fingerprint) =
+            (Fields::of(&link)?, link.fingerprint().to_string());
+        let shown = match names.is_empty() {
+            true if is_ca => "a CA".to_owned(),
+            true => format!("{}: it has no subject alternative names", escape(&subject)),
+            false => escape(&names.join(", ")).into_owned(),
+        };
+        text += &format!("for          {shown}\nvalid        {from} to {until}\nfingerprint  {fingerprint}\n");
+        documents.push(json!({"names": names, "from": from.as_millisecond(), "until": until.as_millisecond(), "fingerprint": fingerprint}));
+    }
+    if output.is_json() {
+        out::json(&json!({"certificates": documents}))?
+    } else {
+        out::print(&text)?
+    }
+    Ok(Exit::Done)
+}

@@ -1,0 +1,51 @@
+//! `dlog cluster defaults`.
+
+use crate::topic::{setting, settings};
+use anyhow::Context;
+use dlog_core::text::escape;
+use dlog_format::cli::args::{ClientArgs, Output};
+use dlog_format::exit::Exit;
+use dlog_format::out;
+use serde_json::json;
+
+#[derive(clap::Args, Debug)]
+pub struct DefaultsArgs {
+    /// Default to change; can be repeated. Keys: partitions, replicas, the settings of `dlog topic
+    /// create`, and Kafka's broker settings such as log.retention.hours. KEY= removes a default
+    #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
+    config: Vec<(String, String)>,
+    /// Show the defaults after the change, without changing anything
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    client: ClientArgs,
+    #[command(flatten)]
+    output: Output,
+}
+
+pub async fn run(args: DefaultsArgs) -> anyhow::Result<Exit> {
+    let config = settings(&args.config)?;
+    let admin = args.client.connect().await?.admin();
+    let defaults = if config.is_empty() {
+        admin.topic_defaults().await.context("can't read the defaults")?
+    } else {
+        let changed = admin.alter_topic_defaults(config, args.dry_run).await.context("can't change the defaults")?;
+        if args.dry_run {
+            out::note("nothing was changed; without --dry-run, new topics would get these defaults");
+        } else {
+            out::note("changed the defaults of new topics; existing ones keep their settings (`dlog topic alter`)");
+        }
+        changed
+    };
+    if args.output.is_json() {
+        out::json(&json!({"config": defaults.config, "notes": defaults.notes}))?;
+    } else if defaults.config.is_empty() {
+        out::note("no defaults are set: a new topic has one partition and up to three replicas, and keeps all records");
+    } else {
+        for (key, value) in &defaults.config {
+            let note = defaults.notes.get(key).map(|note| format!("  ({note})")).unwrap_or_default();
+            out::print(&format!("{key}={}{note}\n", escape(value)))?;
+        }
+    }
+    Ok(Exit::Done)
+}

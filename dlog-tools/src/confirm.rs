@@ -1,0 +1,53 @@
+//! Confirmation prompts for changes that can't be undone.
+
+use anyhow::{Context, bail};
+use dlog_format::exit::ExitError;
+use std::io::{BufRead, IsTerminal};
+
+/// Whether somebody can see a question and answer it.
+pub fn has_terminal() -> bool {
+    std::io::stdin().is_terminal() && std::io::stderr().is_terminal()
+}
+
+/// Fails without a terminal: a script that forgot `--yes` must neither delete anything nor hang.
+/// `line` is the command with `--yes`.
+///
+/// # Errors
+/// A usage error.
+pub fn check_terminal(command: &str, line: &str) -> anyhow::Result<()> {
+    if has_terminal() {
+        return Ok(());
+    }
+    Err(ExitError::usage(format!("{command} asks for confirmation; to confirm without a terminal, say --yes: {line}")))
+}
+
+/// Waits for the user to type the name.
+///
+/// # Errors
+/// If the answer differs. The message says that `what` was not deleted.
+pub async fn typed(name: &str, what: &str) -> anyhow::Result<()> {
+    if answer().await? != name {
+        bail!("{what} was not deleted: the answer did not match the name");
+    }
+    Ok(())
+}
+
+/// Asks a question, and waits for a yes.
+///
+/// # Errors
+/// If the answer is another one.
+pub async fn agreed(question: &str) -> anyhow::Result<()> {
+    dlog_format::out::note(format!("{question} [y/N]"));
+    if !matches!(answer().await?.to_lowercase().as_str(), "y" | "yes") {
+        bail!("nothing was changed: the answer was not yes");
+    }
+    Ok(())
+}
+
+async fn answer() -> anyhow::Result<String> {
+    let answer = tokio::task::spawn_blocking(|| {
+        let mut line = String::new();
+        std::io::stdin().lock().read_line(&mut line).map(|_| line)
+    });
+    Ok(answer.await.context("can't read the answer")??.trim().to_owned())
+}

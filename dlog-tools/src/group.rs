@@ -1,0 +1,184 @@
+//! `dlog group`: shows and changes consumer groups, including those of Kafka clients.
+
+mod seek;
+
+pub use seek::SeekArgs;
+
+use super::each::{self, each};
+use super::{confirm, queue_losses};
+use anyhow::{Context, bail};
+use dlog_client::{Admin, Client};
+use dlog_core::TopicName;
+use dlog_core::text::{self, escape};
+use dlog_format::cli::args::{Confirm, ShowArgs};
+use dlog_format::cli::{ClientArgs, Output, runtime};
+use dlog_format::exit::Exit;
+use dlog_format::out;
+use dlog_format::show::{self, table};
+
+#[derive(clap::Subcommand, Debug)]
+pub enum GroupCommand {
+    /// List consumer groups
+    #[command(visible_alias = "ls")]
+    List(ShowArgs),
+    /// Show the committed offset and lag of groups in each partition
+    Describe(DescribeArgs),
+    /// Set the committed offsets of a group that has no active members
+    Seek(seek::SeekArgs),
+    /// Delete groups and their committed offsets; records are not affected
+    #[command(visible_alias = "rm")]
+    Delete(DeleteArgs),
+}
+
+#[derive(clap::Args, Debug)]
+pub struct DescribeArgs {
+    /// Names of the groups
+    #[arg(value_name = "GROUP", required = true)]
+    groups: Vec<String>,
+    /// Also show the members and their partitions
+    #[arg(long)]
+    members: bool,
+    #[command(flatten)]
+    client: ClientArgs,
+    #[command(flatten)]
+    output: Output,
+}
+
+#[derive(clap::Args, Debug)]
+pub struct DeleteArgs {
+    /// Names of the groups or queues
+    #[arg(value_name = "GROUP", required = true)]
+    groups: Vec<String>,
+    /// Delete only the committed offsets or the jobs of this topic; can be repeated
+    #[arg(long, value_name = "TOPIC")]
+    topic: Vec<TopicName>,
+    #[command(flatten)]
+    confirm: Confirm,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+/// The groups that a command is about.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    Any,
+    Queue,
+}
+
+impl Kind {
+    fn word(self) -> &'static str {
+        if self == Kind::Queue { "queue" } else { "group" }
+    }
+
+    /// Keeps `dlog queue` from changing another kind of group, or making one, or adding a topic.
+    /// Returns the queue's unfinished jobs in these topics, or in all if there are none.
+    async fn check(
+        self,
+        admin: &Admin,
+        group: &str,
+        (topics, partition): (&[&str], Option<u32>),
+    ) -> anyhow::Result<Option<String>> {
+        if self != Kind::Queue {
+            return Ok(None);
+        }
+        let queue = admin.describe_queue(group).await?;
+        if let Some(foreign) = topics.iter().find(|topic| !queue.topics.iter().any(|own| own == *topic)) {
+            bail!("it has no topic {foreign}");
+        }
+        let is_meant = |topic: &str, index| {
+            (topics.is_empty() || topics.contains(&topic)) && partition.is_none_or(|only| only == index)
+        };
+        Ok(queue_losses::unfinished(&queue, is_meant))
+    }
+}
+
+pub fn run(command: GroupCommand) -> anyhow::Result<Exit> {
+    run_for(command, Kind::Any)
+}
+
+pub(super) fn run_for(command: GroupCommand, kind: Kind) -> anyhow::Result<Exit> {
+    match command {
+        GroupCommand::List(args) => runtime::run_until_interrupted(list(args, kind)),
+        GroupCommand::Describe(args) => runtime::run_until_interrupted(describe(args)),
+        GroupCommand::Seek(args) => runtime::run_change("`dlog group describe GROUP`", seek::seek(args, kind)),
+        GroupCommand::Delete(args) => delete(args, kind),
+    }
+}
+
+async fn list(args: ShowArgs, kind: Kind) -> anyhow::Result<Exit> {
+    let client = args.client.connect().await?;
+    let mut groups = client.admin().list_groups().await.with_context(|| format!("can't list the {}s", kind.word()))?;
+    groups.retain(|group| kind == Kind::Any || group.kind == dlog_core::queue::KIND);
+    if args.output.is_json() {
+        out::json(&show::group::list_json(&groups))?;
+    } else {
+        table::print(&show::group::LIST_HEADINGS, &show::group::list_rows(&groups))?;
+    }
+    Ok(Exit::Done)
+}
+
+async fn describe(args: DescribeArgs) -> anyhow::Result<Exit> {
+    let client = args.client.connect().await?;
+    let mut found = Vec::new();
+    let exit = each(&args.groups, async |group| {
+        let described = client.admin().describe_group(group).await;
+        found.push(described.with_context(|| format!("can't describe group {}", escape(group)))?);
+        Ok(())
+    });
+    let exit = exit.await?;
+    let now_ms = dlog_format::units::now_ms();
+    let json = |group: &_| show::group::describe_json(group, now_ms);
+    let text = |group: &_| show::group::describe_text(group, args.members, now_ms);
+    each::print(args.output, args.groups.len(), &found, json, text)?;
+    Ok(exit)
+}
+
+fn delete(args: DeleteArgs, kind: Kind) -> anyhow::Result<Exit> {
+    let topics: Vec<String> = args.topic.iter().map(|topic| topic.as_str().to_owned()).collect();
+    if !args.confirm.yes {
+        let named: String = topics.iter().map(|topic| text::flag("--topic", topic) + " ").collect();
+        let command = format!("{} delete", kind.word());
+        let line = text::command(&format!("dlog {command}"), &args.groups, &format!("{named}--yes"));
+        confirm::check_terminal(&command, &line)?;
+    }
+    runtime::run_change("`dlog group list`", async {
+        let client = args.client.connect().await?;
+        each(&args.groups, async |group| delete_one(&client, (kind, group), &topics, args.confirm).await).await
+    })
+}
+
+async fn delete_one(
+    client: &Client,
+    (kind, group): (Kind, &str),
+    topics: &[String],
+    confirm: Confirm,
+) -> anyhow::Result<()> {
+    let of = if topics.is_empty() { String::new() } else { format!(" of {}", topics.join(", ")) };
+    let word = kind.word();
+    let shown = format!("{word} {}", escape(group));
+    let named = Vec::from_iter(topics.iter().map(String::as_str));
+    let jobs = kind.check(&client.admin(), group, (&named, None)).await;
+    let mut jobs =
+        jobs.with_context(|| format!("can't delete {shown}"))?.map(|jobs| format!(", and {jobs}")).unwrap_or_default();
+    if kind == Kind::Queue {
+        let dead =
+            queue_losses::dead_jobs(&client.admin(), group).await.with_context(|| format!("can't delete {shown}"))?;
+        let dead = dead.iter().filter(|it| topics.is_empty() || topics.contains(&it.topic));
+        if let count @ 1.. = dead.map(|it| it.end - it.first).sum::<u64>() {
+            jobs += &format!(", and {count} dead jobs");
+        }
+    }
+    if !confirm.yes {
+        out::note(format!(
+            "All committed offsets{of} in {shown} will be deleted{jobs}. Type the {word}'s name to confirm:"
+        ));
+        confirm::typed(group, &shown).await?;
+    }
+    let deleted = client.admin().delete_group(group, topics.to_vec()).await;
+    let positions = deleted.with_context(|| format!("can't delete {shown}"))?;
+    out::note(match topics {
+        [] => format!("deleted {shown} with {positions} committed offsets{jobs}"),
+        _ => format!("deleted {positions} committed offsets{of} in {shown}{jobs}"),
+    });
+    Ok(())
+}

@@ -1,0 +1,267 @@
+//! `dlog queue`: work queues, in which any number of workers share the records of topics.
+
+mod commands;
+mod dead;
+mod jobs;
+mod letters;
+mod work;
+
+pub(super) use letters::progress_of;
+
+use super::each::{self, each};
+use super::{group, queue_losses};
+use anyhow::Context;
+use dlog_client::queue::{QueueSettings, Verdict};
+use dlog_client::{Isolation, v1};
+use dlog_core::TopicName;
+use dlog_core::text::{self, escape};
+use dlog_format::cli::args::{Confirm, ShowArgs};
+use dlog_format::cli::{ClientArgs, Output, runtime};
+use dlog_format::exit::{Exit, ExitError};
+use dlog_format::records::range::From;
+use dlog_format::show::queue::{QueueJson, describe_text};
+use dlog_format::show::to_value;
+use dlog_format::{out, units};
+use std::time::Duration;
+
+#[derive(clap::Subcommand, Debug)]
+pub enum QueueCommand {
+    /// Create a queue whose jobs are the records of topics
+    #[command(mut_arg("topic", |topic| topic.required(true)))]
+    Create(ChangeArgs),
+    /// Add topics to a queue, or change its settings
+    Alter(ChangeArgs),
+    /// List queues
+    #[command(visible_alias = "ls")]
+    List(ShowArgs),
+    /// Show the settings of queues, and their jobs in each partition
+    Describe(DescribeArgs),
+    /// Run a command for each job
+    Work(work::WorkArgs),
+    /// Lock jobs, and print each as a line of JSON with its receipt
+    Take(jobs::TakeArgs),
+    /// Finish jobs, so that they never come again
+    Accept(jobs::Receipts),
+    /// Unlock jobs, so that they come again after a delay
+    Release {
+        #[command(flatten)]
+        receipts: jobs::Receipts,
+        /// Wait this long instead of the queue's retry delay, at most 7d
+        #[arg(long, value_name = "DURATION", value_parser = units::duration)]
+        delay: Option<Duration>,
+    },
+    /// Declare jobs dead, so that they come again only by `retry`
+    Reject {
+        #[command(flatten)]
+        receipts: jobs::Receipts,
+        /// The message in their dead letters, at most 256 bytes
+        #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+        reason: String,
+    },
+    /// Start the locks of jobs again
+    Renew(jobs::Receipts),
+    /// List the jobs that are dead, delayed or locked
+    Jobs(dead::JobsArgs),
+    /// Give dead jobs fresh deliveries, in place or from the dead-letter topic
+    Retry {
+        #[command(flatten)]
+        dead: dead::DeadArgs,
+        /// Also send dead letters back to compacted topics, where they replace newer values
+        #[arg(long)]
+        overwrite: bool,
+    },
+    /// Give up the dead jobs that a queue keeps itself
+    Discard {
+        #[command(flatten)]
+        dead: dead::DeadArgs,
+        #[command(flatten)]
+        confirm: Confirm,
+    },
+    /// Move the start of a queue that has no locked jobs: forward to skip jobs, or back to repeat them
+    Seek(group::SeekArgs),
+    /// Delete queues, or take topics out of them; records are not affected
+    #[command(visible_alias = "rm")]
+    Delete(group::DeleteArgs),
+}
+
+#[derive(clap::Args, Debug)]
+pub struct ChangeArgs {
+    /// Name of the queue
+    #[arg(value_name = "QUEUE", value_parser = name)]
+    queue: String,
+    /// A topic whose records are jobs; can be repeated
+    #[arg(long, value_name = "TOPIC", num_args = 1.., value_delimiter = ',')]
+    topic: Vec<TopicName>,
+    /// Where to begin in these topics: earliest, latest or @TIME [default: earliest]
+    #[arg(long, value_name = "START", value_parser = from, requires = "topic", allow_hyphen_values = true)]
+    from: Option<From>,
+    /// How long a job stays locked without a renewal, 1s to 12h [default: 30s]
+    #[arg(long, value_name = "DURATION", value_parser = units::duration)]
+    lock: Option<Duration>,
+    /// After so many deliveries without an accept a job is dead, 2 to 1000 [default: 5]
+    #[arg(long, value_name = "N")]
+    deliveries: Option<u32>,
+    /// The most locked jobs of one partition, 1 to 10000 [default: 2000]
+    #[arg(long, value_name = "N")]
+    max_locked: Option<u32>,
+    /// The wait before a job's second delivery, at most 1h; it doubles with each further one
+    /// [default: 1s]
+    #[arg(long, value_name = "DURATION", value_parser = units::duration)]
+    retry_delay: Option<Duration>,
+    /// The topic that gets copies of dead jobs, or '' for none [default: none]
+    #[arg(long, value_name = "TOPIC")]
+    dead_letter: Option<String>,
+    /// With uncommitted, records of open and aborted transactions are jobs too [default: committed]
+    #[arg(long, value_name = "committed|uncommitted", value_parser = isolation)]
+    isolation: Option<Isolation>,
+    #[command(flatten)]
+    client: ClientArgs,
+    #[command(flatten)]
+    output: Output,
+}
+
+#[derive(clap::Args, Debug)]
+pub struct DescribeArgs {
+    /// Names of the queues
+    #[arg(value_name = "QUEUE", required = true, value_parser = name)]
+    queues: Vec<String>,
+    #[command(flatten)]
+    client: ClientArgs,
+    #[command(flatten)]
+    output: Output,
+}
+
+fn name(text: &str) -> Result<String, String> {
+    if (1..=1024).contains(&text.len()) { Ok(text.to_owned()) } else { Err("a name has 1 to 1024 bytes".to_owned()) }
+}
+
+fn from(text: &str) -> Result<From, String> {
+    dlog_format::records::range::beginning(text, units::now_ms())
+}
+
+fn isolation(text: &str) -> Result<Isolation, String> {
+    match text {
+        "committed" => Ok(Isolation::Committed),
+        "uncommitted" => Ok(Isolation::Uncommitted),
+        _ => Err("write committed or uncommitted".to_owned()),
+    }
+}
+
+pub fn run(command: QueueCommand) -> anyhow::Result<Exit> {
+    match command {
+        QueueCommand::Create(args) => change(&args, v1::QueueMode::Create),
+        QueueCommand::Alter(args) => change(&args, v1::QueueMode::Alter),
+        QueueCommand::List(args) => group::run_for(group::GroupCommand::List(args), group::Kind::Queue),
+        QueueCommand::Seek(args) => group::run_for(group::GroupCommand::Seek(args), group::Kind::Queue),
+        QueueCommand::Delete(args) => group::run_for(group::GroupCommand::Delete(args), group::Kind::Queue),
+        QueueCommand::Describe(args) => runtime::run_until_interrupted(describe(args)),
+        QueueCommand::Jobs(args) => runtime::run_until_interrupted(dead::list(args)),
+        QueueCommand::Retry { dead, overwrite } => dead::retry(&dead, overwrite),
+        QueueCommand::Discard { dead, confirm } => dead::discard(&dead, confirm),
+        QueueCommand::Work(args) => runtime::run(work::work(args)),
+        QueueCommand::Take(args) => runtime::run_until_interrupted(jobs::take(args)),
+        QueueCommand::Accept(receipts) => receipts.settle(&Verdict::Accept),
+        QueueCommand::Release { receipts, delay } => {
+            receipts.settle(&delay.map_or(Verdict::Release, Verdict::ReleaseAfter))
+        }
+        QueueCommand::Reject { receipts, reason } => receipts.settle(&Verdict::Reject(reason)),
+        QueueCommand::Renew(receipts) => receipts.settle(&Verdict::Renew),
+    }
+}
+
+impl ChangeArgs {
+    fn settings(&self) -> anyhow::Result<QueueSettings> {
+        let mut settings = QueueSettings::default();
+        settings.lock = self.lock;
+        settings.deliveries = self.deliveries;
+        settings.max_locked = self.max_locked;
+        settings.retry_delay = self.retry_delay;
+        settings.dead_letter.clone_from(&self.dead_letter);
+        settings.isolation = self.isolation;
+        // An earlier `--from` was meant for the topics of its own command.
+        settings.from = (!self.topic.is_empty()).then(|| self.from.unwrap_or(From::Earliest).start());
+        settings.check().map_err(|error| ExitError::usage(&error.detail().message))?;
+        dlog_core::queue::check_topics(self.topic.len()).map_err(ExitError::usage)?;
+        if settings == QueueSettings::default() {
+            return Err(ExitError::usage("nothing to change: give --topic or a setting"));
+        }
+        Ok(settings)
+    }
+}
+
+fn change(args: &ChangeArgs, mode: v1::QueueMode) -> anyhow::Result<Exit> {
+    let settings = args.settings()?;
+    let topics = Vec::from_iter(args.topic.iter().map(TopicName::as_str));
+    let queue = args.queue.as_str();
+    let shown = escape(queue);
+    runtime::run_change("`dlog queue describe QUEUE`", async {
+        let admin = args.client.connect().await?.admin();
+        let positions = admin.describe_group(queue).await.map(|group| group.positions).unwrap_or_default();
+        let started = positions.into_iter().filter_map(|lag| Some(lag.position?.topic));
+        let started = std::collections::BTreeSet::from_iter(started.filter(|topic| topics.contains(&topic.as_str())));
+        if mode == v1::QueueMode::Create {
+            admin
+                .create_queue(queue, &topics, &settings)
+                .await
+                .with_context(|| format!("can't create queue {shown}"))?;
+            out::note(format!("created queue {shown}"));
+        } else {
+            let before = if args.dead_letter.is_some() { admin.describe_queue(queue).await.ok() } else { None };
+            admin.alter_queue(queue, &topics, &settings).await.with_context(|| format!("can't alter queue {shown}"))?;
+            out::note(format!("altered queue {shown}"));
+            if let Some(old) = before.and_then(|it| it.dead_letter).filter(|old| Some(old) != args.dead_letter.as_ref())
+            {
+                out::note(format!(
+                    "warning: `dlog queue retry` finds the letters in {old} only with that dead-letter topic"
+                ));
+            }
+        }
+        for topic in started {
+            let seek = text::command("dlog queue seek", &[queue], &text::flag("--topic", &topic));
+            out::note(format!("in {topic} it goes on at the offsets that {shown} had; `{seek} --to START` moves them"));
+        }
+        if matches!(args.from, Some(From::At(time)) if time > units::now_ms()) {
+            out::note("warning: --from is in the future, so the queue begins at the end, and each new record is a job");
+        }
+        for topic in &topics {
+            if admin
+                .describe_topic(topic)
+                .await
+                .is_ok_and(|it| queue_losses::compacts(&it.config.into_iter().collect()))
+            {
+                out::note(queue_losses::of_replaced_jobs(queue, topic));
+            }
+        }
+        // Until the upgrade is finished, only a topic keeps dead jobs.
+        if args.dead_letter.as_deref().map_or(mode == v1::QueueMode::Create, str::is_empty)
+            && !admin.list_jobs(queue, v1::JobState::Dying).await.is_ok_and(|listed| listed.keeps_dead)
+        {
+            let alter = text::command("dlog queue alter", &[queue], "--dead-letter TOPIC");
+            out::note(format!("warning: jobs that keep failing will be dropped; `{alter}` keeps them"));
+        }
+        if args.output.is_json() {
+            out::json(&QueueJson::new(&admin.describe_queue(queue).await.context("can't describe the queue")?))?;
+        }
+        Ok(Exit::Done)
+    })
+}
+
+async fn describe(args: DescribeArgs) -> anyhow::Result<Exit> {
+    let admin = args.client.connect().await?.admin();
+    let mut found = Vec::new();
+    let exit = each(&args.queues, async |queue| {
+        found.push(
+            admin.describe_queue(queue).await.with_context(|| format!("can't describe queue {}", escape(queue)))?,
+        );
+        Ok(())
+    });
+    let exit = exit.await?;
+    each::print(args.output, args.queues.len(), &found, |queue| to_value(QueueJson::new(queue)), describe_text)?;
+    if found.iter().any(|queue| queue.jobs.ready.is_none()) {
+        out::note(
+            "the leaders of some partitions didn't answer, so their ready jobs are unknown; see `dlog cluster health`",
+        );
+        return Ok(Exit::Failed);
+    }
+    Ok(exit)
+}

@@ -1,0 +1,66 @@
+//! Finds how far all queues and groups have finished a topic. Whatever is unknown is an error.
+
+use crate::backup::create::sees_all;
+use crate::queue::progress_of;
+use crate::queue_losses::{Queues, dead_jobs};
+use anyhow::{Context, ensure};
+use dlog_client::{Admin, Client, Error};
+use dlog_core::text::escape;
+use std::collections::BTreeMap;
+
+/// By partition, the first offset that a reader needs. It needs all of the other partitions.
+type Starts = BTreeMap<u32, u64>;
+
+/// The queues and groups of a topic, by their names in messages.
+pub struct Readers(BTreeMap<String, Starts>);
+
+impl Readers {
+    pub async fn find(client: &Client, topic: &str) -> anyhow::Result<Readers> {
+        ensure!(
+            sees_all(client).await?,
+            "this login may not see all groups; --finished needs the role viewer or admin"
+        );
+        let (admin, mut readers) = (client.admin(), BTreeMap::new());
+        let queues = Queues::find(client).await.all()?;
+        for queue in &queues {
+            let name = format!("queue {}", escape(&queue.queue));
+            if queue.topics.iter().any(|own| own == topic) {
+                let starts = of_queue(&admin, &queue.queue, topic).await;
+                readers.insert(name.clone(), starts.with_context(|| format!("can't tell what {name} has finished"))?);
+            }
+            // Dead letters are needed until they are sent back.
+            if queue.dead_letter.as_deref() == Some(topic) {
+                let progress = queues.iter().filter(|other| other.queue == progress_of(&queue.queue));
+                let own = progress.flat_map(|it| &it.partitions).filter(|it| it.topic == topic);
+                readers.insert(format!("the dead jobs of {name}"), own.map(|it| (it.partition, it.start.0)).collect());
+            }
+        }
+        let groups = admin.list_groups_of(topic).await.context("can't list its groups")?;
+        for group in groups.iter().filter(|group| group.kind != dlog_core::queue::KIND) {
+            let name = format!("group {}", escape(&group.group));
+            let described = admin.describe_group(&group.group).await;
+            let positions = described.with_context(|| format!("can't tell what {name} has finished"))?.positions;
+            let own = positions.into_iter().filter_map(|it| it.position).filter(|it| it.topic == topic);
+            readers.insert(name, own.map(|it| (it.partition, it.offset)).collect());
+        }
+        ensure!(!readers.is_empty(), "it has no queue and no group, so nothing counts as finished; use --to");
+        Ok(Readers(readers))
+    }
+
+    /// The first offset of a partition that any reader needs, and that reader.
+    pub fn first_needed(&self, partition: u32) -> (u64, &str) {
+        let each = self.0.iter().map(|(name, starts)| (starts.get(&partition).copied().unwrap_or(0), name.as_str()));
+        each.min().unwrap_or_default()
+    }
+}
+
+async fn of_queue(admin: &Admin, queue: &str, topic: &str) -> Result<Starts, Error> {
+    // A job that is retried or dies while the starts are read is in one of the two lists.
+    let before = dead_jobs(admin, queue).await?;
+    let partitions = admin.describe_queue(queue).await?.partitions.into_iter().filter(|it| it.topic == topic);
+    let mut starts = Starts::from_iter(partitions.map(|it| (it.partition, it.start.0)));
+    for dead in before.into_iter().chain(dead_jobs(admin, queue).await?).filter(|dead| dead.topic == topic) {
+        starts.entry(dead.partition).and_modify(|start| *start = dead.first.min(*start));
+    }
+    Ok(starts)
+}

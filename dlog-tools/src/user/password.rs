@@ -1,0 +1,72 @@
+//! `dlog user password`. The password is hashed here, so no node receives it.
+
+use crate::access::{self, CHECK_COMMAND, ChangeArgs};
+use anyhow::{Context, ensure};
+use dlog_client::v1::ChangeAccessRequest;
+use dlog_client::{NotAToken, Token};
+use dlog_core::limits::KIB;
+use dlog_format::cli::runtime;
+use dlog_format::exit::{Exit, ExitError};
+use dlog_protocol::scram::{Credential, Mechanism};
+use std::io::{self, BufRead, IsTerminal, Read};
+
+const PASSWORD_BYTES_MAX: usize = KIB;
+
+#[derive(clap::Args, Debug)]
+pub struct PasswordArgs {
+    /// Name of the user
+    user: String,
+    /// Delete the password, and close the connections that have logged in with it
+    #[arg(long)]
+    delete: bool,
+    #[command(flatten)]
+    change: ChangeArgs,
+}
+
+pub fn run(args: &PasswordArgs) -> anyhow::Result<Exit> {
+    if args.delete {
+        return runtime::run_change(CHECK_COMMAND, delete(args));
+    }
+    let line = read_line().context("can't read the password")?;
+    runtime::run_change(CHECK_COMMAND, set(args, check(&line).map_err(ExitError::usage)?))
+}
+
+fn read_line() -> io::Result<Vec<u8>> {
+    if io::stdin().is_terminal() {
+        let terminal = console::Term::stderr();
+        terminal.write_str("Password: ")?;
+        return terminal.read_secure_line().map(String::into_bytes);
+    }
+    let mut line = Vec::new();
+    io::stdin().lock().take(2 * PASSWORD_BYTES_MAX as u64).read_until(b'\n', &mut line).map(|_| line)
+}
+
+/// The password in a line as an editor saves it. Spaces belong to it.
+fn check(line: &[u8]) -> Result<&str, &'static str> {
+    let line =
+        str::from_utf8(line).ok().filter(|line| !line.contains('\0')).ok_or("the password must be text in UTF-8")?;
+    match line.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']) {
+        "" => Err("the password is empty; give it as a line on standard input"),
+        long if long.len() > PASSWORD_BYTES_MAX => Err("a password has at most 1 KiB"),
+        password if password.parse::<Token>().err() == Some(NotAToken::Other) => Ok(password),
+        _ => Err("a password must not begin with dlog_, as tokens do"),
+    }
+}
+
+async fn set(args: &PasswordArgs, password: &str) -> anyhow::Result<Exit> {
+    let hashed = Mechanism::ALL.map(|mechanism| Credential::new(mechanism, password.as_bytes()).for_user(&args.user));
+    let change = ChangeAccessRequest { set_passwords: hashed.into(), ..ChangeAccessRequest::default() };
+    // An older node would ignore the passwords, and report success.
+    let trial = ChangeAccessRequest { dry_run: true, ..change.clone() };
+    let planned = args.change.client.connect().await?.security().change(trial).await?.what;
+    ensure!(!planned.is_empty(), "passwords need version 0.4 on all nodes; then run `dlog cluster finish-upgrade`");
+    args.change.apply(change).await
+}
+
+async fn delete(args: &PasswordArgs) -> anyhow::Result<Exit> {
+    let mut all = access::describe(&args.change.client).await?;
+    super::check_known(&all, &args.user)?;
+    all.passwords.retain(|password| password.user == args.user);
+    ensure!(!all.passwords.is_empty(), "{} has no password", args.user);
+    args.change.apply(ChangeAccessRequest { delete_passwords: all.passwords, ..ChangeAccessRequest::default() }).await
+}
