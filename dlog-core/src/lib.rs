@@ -32,6 +32,7 @@ pub mod ids;
 pub mod limits;
 mod lz4;
 pub mod mutants;
+pub mod object_store;
 pub mod offset;
 pub mod partitioner;
 pub mod queue;

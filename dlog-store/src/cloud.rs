@@ -10,7 +10,7 @@ use crate::location::{Bucket, Credentials};
 use crate::store::Listing;
 use bytes::Bytes;
 use dlog_core::TimestampMs;
-use dlog_tier::{Listed, StoreError};
+use dlog_core::object_store::{Listed, StoreError};
 use object_store::aws::AmazonS3Builder;
 use object_store::azure::MicrosoftAzureBuilder;
 use object_store::client::{DnsFuture, DnsResolver};

@@ -1,8 +1,8 @@
 //! How long a request may take.
 
 use dlog_core::limits::MIB;
+use dlog_core::object_store::StoreError;
 use dlog_core::units::show_duration;
-use dlog_tier::StoreError;
 use std::time::Duration;
 
 /// Gives a request 30 s, and 1 s more for each MiB that it transfers.

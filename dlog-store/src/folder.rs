@@ -10,7 +10,7 @@ use crate::deadline::within;
 use crate::store::Listing;
 use bytes::Bytes;
 use dlog_core::TimestampMs;
-use dlog_tier::{Listed, StoreError};
+use dlog_core::object_store::{Listed, StoreError};
 use std::fs::{self, File};
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, ErrorKind, Write};

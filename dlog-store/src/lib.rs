@@ -9,6 +9,6 @@ mod folder;
 mod location;
 mod store;
 
-pub use dlog_tier::{Listed, StoreError};
+pub use dlog_core::object_store::{Listed, StoreError};
 pub use location::{Credentials, Location};
 pub use store::ObjectStore;

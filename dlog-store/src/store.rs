@@ -4,7 +4,7 @@ use crate::cloud::Cloud;
 use crate::folder::Folder;
 use crate::location::{Location, Place};
 use bytes::Bytes;
-use dlog_tier::{Listed, StoreError};
+use dlog_core::object_store::{Listed, StoreError};
 use std::ops::Range;
 use std::sync::Arc;
 

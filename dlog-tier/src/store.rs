@@ -1,36 +1,9 @@
 //! [`Store`]: what tiering needs from an object store, and the keys that it uses there.
 
 use bytes::Bytes;
-use dlog_core::TimestampMs;
 use dlog_core::mutants::{self, Mutant};
+pub use dlog_core::object_store::{Listed, StoreError};
 use std::ops::Range;
-
-/// One entry of a folder.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Listed {
-    /// Without the folder.
-    pub name: String,
-    pub bytes: u64,
-    /// By the store's clock.
-    pub modified: TimestampMs,
-}
-
-/// A failed request. The text says what failed, why, and what to do.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum StoreError {
-    /// The key doesn't exist. Some stores also say this of a missing bucket.
-    #[error("{0}")]
-    NotFound(String),
-    /// The store denies this request, and may grant others. An archived object is an example.
-    #[error("{0}")]
-    Refused(String),
-    /// The store asks for a pause. As after any failure, a put or a delete may have happened.
-    #[error("{0}")]
-    Busy(String),
-    /// A put or a delete may have happened all the same.
-    #[error("{0}")]
-    Failed(String),
-}
 
 /// The folder of one cluster in an object store. Every method blocks, and may fail.
 pub trait Store {

@@ -4,7 +4,7 @@
 //! error code are kept.
 
 use crate::cloud::variables::Variables;
-use dlog_tier::StoreError;
+use dlog_core::object_store::StoreError;
 use std::error::Error;
 
 /// How `object_store` begins the text for an HTTP status. The type of that error isn't public.

@@ -1,7 +1,7 @@
 //! The three clients, against a server on loopback that gives prepared answers.
 
 use crate::{Credentials, Location, ObjectStore};
-use dlog_tier::StoreError;
+use dlog_core::object_store::StoreError;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::thread::JoinHandle;

@@ -45,7 +45,7 @@ const PLACES: &[Place] = &[
     Place { name: RECOVERY, uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, SHARD, GROUPS], runtime: false },
     Place { name: SCHEMA, uses: &[CORE], runtime: false },
     Place { name: PROTOCOL, uses: &[CORE], runtime: true },
-    Place { name: STORE, uses: &[CORE, TIER, PROTOCOL], runtime: true },
+    Place { name: STORE, uses: &[CORE, PROTOCOL], runtime: true },
     Place { name: CLIENT, uses: &[CORE, PROTOCOL], runtime: true },
     Place { name: MEMORY, uses: &[CORE], runtime: true },
     Place {
