@@ -37,7 +37,8 @@ use anyhow::Context;
 use dlog_core::NodeId;
 use dlog_memory::Memory;
 use dlog_replication::{Catalogue, PeerTable};
-use dlog_storage::{DirectoryLock, Identity, OsDisk, boots};
+use dlog_storage::directory::boots;
+use dlog_storage::{DirectoryLock, Identity, OsDisk};
 use engine::{Engine, EngineThreads};
 use formation::Formation;
 use std::os::unix::fs::DirBuilderExt;
@@ -312,7 +313,8 @@ fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 19] {
 pub fn has_identity(data_dir: &std::path::Path) -> bool {
     // A damaged identity counts too.
     data_dir.is_dir()
-        && OsDisk::new(data_dir).is_ok_and(|disk| !matches!(dlog_storage::identity::load(&disk, ""), Ok(None)))
+        && OsDisk::new(data_dir)
+            .is_ok_and(|disk| !matches!(dlog_storage::directory::identity::load(&disk, ""), Ok(None)))
 }
 
 fn open_disk(config: &NodeConfig) -> anyhow::Result<OsDisk> {

@@ -11,9 +11,10 @@ use dlog_core::write::{Create, LogPoint, ReplicaWrite, WriteOp};
 use dlog_core::{
     Boot, Frame, FrameKind, Identity, LogId, LogIndex, Offset, PeerStarts, ReplicaId, ShardId, TimestampMs, batch, copy,
 };
+use dlog_storage::directory::boots;
 use dlog_storage::recovery::set_replica_aside;
-use dlog_storage::space_keeper::open_store;
-use dlog_storage::{Disk, ShardIdentity, ShardStore, StateStore, StorageError, StoreOptions, boots};
+use dlog_storage::space::space_keeper::open_store;
+use dlog_storage::{Disk, ShardIdentity, ShardStore, StateStore, StorageError, StoreOptions};
 use std::collections::BTreeMap;
 
 /// So few small frames fit into a journal of any size.

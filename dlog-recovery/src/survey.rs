@@ -9,9 +9,10 @@ use dlog_core::write::RestoredReplica;
 use dlog_core::{BatchHeader, Frame, FrameKind, Identity, LogId, LogIndex, ShardId};
 use dlog_replication::Catalogue;
 use dlog_replication::bootstrap::group_zero_replica;
+use dlog_storage::directory::boots;
 use dlog_storage::recovery::is_shard_empty;
-use dlog_storage::space_keeper::open_store;
-use dlog_storage::{Disk, LogReader, ShardIdentity, StorageError, StoreOptions, boots};
+use dlog_storage::space::space_keeper::open_store;
+use dlog_storage::{Disk, LogReader, ShardIdentity, StorageError, StoreOptions};
 
 /// How many frames before a log's end are searched for markers. Another partition may have received the
 /// batches of the same transaction, and not its marker.

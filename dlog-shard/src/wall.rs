@@ -1,7 +1,7 @@
 //! [`WallWatch`]: notices when the wall clock is set. Segments have their times from that clock.
 
 use dlog_core::{MonotonicTime, TimestampMs};
-use dlog_storage::retention::{ClockGuard, ClockVerdict};
+use dlog_storage::log::retention::{ClockGuard, ClockVerdict};
 use dlog_storage::{Disk, SegmentSide};
 use std::time::Duration;
 

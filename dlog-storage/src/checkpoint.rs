@@ -25,11 +25,14 @@
 //!       4 count of marks, then each: 8 replica, 8 until, 1 kind (1 deleted, 2 retired)
 //! ```
 
+pub mod manifest;
+pub mod producers;
+
 use crate::disk::{Disk, DiskFile};
 use crate::error::StorageError;
 use crate::journal::JournalPosition;
 use crate::journal::file::read_whole;
-use crate::log_state::LogState;
+use crate::log::log_state::LogState;
 use bytes::Bytes;
 use dlog_core::write::ReplicaState;
 use dlog_core::{ClusterId, LogId, LogIndex, ReplicaId, ShardId, Term};
@@ -392,5 +395,4 @@ fn take_option(from: &mut &[u8]) -> Result<Option<u64>, String> {
 }
 
 #[cfg(test)]
-#[path = "checkpoint_tests.rs"]
 mod tests;

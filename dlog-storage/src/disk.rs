@@ -13,6 +13,14 @@
 //! - After an error of `sync_data` it is unknown which unsynced bytes of that file are on the disk.
 //!   The process must end.
 
+pub mod bounded_disk;
+#[cfg(test)]
+pub(crate) mod disk_conformance;
+pub mod os_disk;
+pub mod sim_disk;
+pub mod stall;
+pub(crate) mod whole_file;
+
 use dlog_core::{Inodes, TimestampMs};
 use std::io;
 use std::ops::Range;

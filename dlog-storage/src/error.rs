@@ -1,6 +1,6 @@
 //! [`StorageError`]: every error of the engine. Each message says what to do next.
 
-use crate::log_state::SegmentName;
+use crate::log::log_state::SegmentName;
 use dlog_core::{LogIndex, Offset, ReplicaId};
 use rustix::io::Errno;
 use std::io;

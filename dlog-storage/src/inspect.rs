@@ -6,6 +6,7 @@ mod journal;
 mod log;
 mod readable;
 mod remains;
+pub mod verify;
 
 pub use journal::{JournalReport, journal};
 pub use log::{LogPlace, LogReport, log};
@@ -14,9 +15,9 @@ pub use remains::{LogEnds, ShardRemains, segments};
 
 use crate::disk::{Disk, DiskFile};
 use crate::error::StorageError;
-use crate::index::IndexEntry;
-use crate::segment::{SCAN_BYTES, SEGMENT_HEADER_BYTES, SegmentHeader};
-use crate::walk::{Walk, check_batch};
+use crate::log::index::IndexEntry;
+use crate::log::segment::{SCAN_BYTES, SEGMENT_HEADER_BYTES, SegmentHeader};
+use crate::log::walk::{Walk, check_batch};
 use bytes::Bytes;
 use dlog_core::frame::{FRAME_HEADER_BYTES, FrameHeader};
 use dlog_core::limits::FRAME_PAYLOAD_BYTES_MAX;
@@ -219,5 +220,4 @@ impl Span {
 }
 
 #[cfg(test)]
-#[path = "inspect_tests.rs"]
 mod tests;

@@ -11,12 +11,12 @@ mod stamp;
 #[cfg(test)]
 mod tests;
 
+pub use crate::disk::os_disk::Place;
 use crate::journal::file::{FILL_BYTES, generation_of, read_whole};
-use crate::quarantine::remove_if_there;
+use crate::log::quarantine::remove_if_there;
 use crate::recovery::{ShardPaths, list, sync_up};
 use crate::{Disk, DiskFile, Identity, StorageError};
 use dlog_core::ShardId;
-pub use stamp::Place;
 use stamp::{IN_DATA, IN_JOURNALS, Stamp};
 
 /// Where a data directory's journals were at its last start.

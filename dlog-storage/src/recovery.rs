@@ -53,13 +53,14 @@
 mod files;
 mod net_effect;
 mod replay;
+pub(crate) mod replica_meta;
 
 use crate::checkpoint::{Checkpoint, ReplicaCheckpoint, Slot, SlotState, read_slot};
 use crate::disk::{Disk, DiskFile};
 use crate::error::StorageError;
 use crate::journal::file::{FIRST_GROUP_AT, file_name, generation_of, read_whole};
 use crate::journal::{GroupAt, Journal, JournalOptions, JournalPosition, JournalScan, JournalStart, scan_journal};
-use crate::quarantine;
+use crate::log::quarantine;
 use bytes::Bytes;
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::write::ReplicaWrite;
@@ -460,8 +461,6 @@ pub(crate) fn list<D: Disk>(disk: &D, dir: &str) -> Result<Vec<String>, StorageE
 }
 
 #[cfg(test)]
-#[path = "recovery_tests.rs"]
 mod tests;
 #[cfg(test)]
-#[path = "recovery_walk_tests.rs"]
 mod walk_tests;

@@ -22,15 +22,17 @@ mod journal_side;
 mod open;
 mod retaining;
 mod segment_side;
+#[cfg(test)]
+pub(crate) mod shard_model;
 mod write_back;
 
 use crate::checkpoint::Tombstone;
 use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::journal::{GroupWeight, JournalOptions};
-use crate::log_state::{LogOptions, LogState};
-use crate::reader::LogReader;
-use crate::state_logs::StateLogs;
+use crate::log::log_state::{LogOptions, LogState};
+use crate::log::reader::LogReader;
+use crate::state_store::state_logs::StateLogs;
 pub use checkpointing::{CheckpointStart, ClosedSegments, ProducerTable};
 pub use direct_write::DirectWriteOptions;
 use dlog_core::limits::{
@@ -419,20 +421,14 @@ impl Poison {
 }
 
 #[cfg(test)]
-#[path = "shard_store_compaction_tests.rs"]
 mod compaction_tests;
 #[cfg(test)]
-#[path = "shard_store_direct_write_tests.rs"]
 mod direct_write_tests;
 #[cfg(test)]
-#[path = "shard_store_pass_tests.rs"]
 mod pass_tests;
 #[cfg(test)]
-#[path = "shard_store_retention_tests.rs"]
 mod retention_tests;
 #[cfg(test)]
-#[path = "shard_store_round_tests.rs"]
 mod round_tests;
 #[cfg(test)]
-#[path = "shard_store_tests.rs"]
 mod tests;

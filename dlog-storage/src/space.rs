@@ -18,6 +18,10 @@
 //! knew that its disk is full. Retention moves the log start with a later entry, so a follower that
 //! refused these records could never free space.
 
+pub mod ballast;
+pub mod space_keeper;
+pub(crate) mod spares;
+
 use dlog_core::{Space, SpaceLevel};
 
 /// The band above each threshold is the reserve divided by this. The level falls back only when the
@@ -123,5 +127,4 @@ fn level(left: u64, full_below: u64, exhausted_below: u64) -> SpaceLevel {
 }
 
 #[cfg(test)]
-#[path = "space_tests.rs"]
 mod tests;

@@ -5,6 +5,10 @@
 //! synced: a power loss may undo the last batches, but never those up to
 //! [`StateStore::synced_applied`]. So compaction of the log must keep the entries above that.
 
+#[cfg(feature = "rocksdb")]
+pub mod key_index;
+pub(crate) mod state_logs;
+
 use crate::error::StorageError;
 use bytes::Bytes;
 use dlog_core::LogIndex;

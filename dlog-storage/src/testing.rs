@@ -1,6 +1,6 @@
 //! What this crate's tests share: frames with real batches that follow each other.
 
-use crate::log_state::{LogIdentity, LogOptions};
+use crate::log::log_state::{LogIdentity, LogOptions};
 use bytes::Bytes;
 use dlog_core::write::LogPoint;
 use dlog_core::{

@@ -18,7 +18,7 @@ use dlog_core::limits::MIB;
 use dlog_core::tier::{Point, PointProto};
 use dlog_core::transaction::{self, Abort};
 use dlog_core::{BatchHeader, ClusterId, Frame, FrameKind, LogId, Offset, TimestampMs, TopicId, batch};
-use dlog_storage::reader::greatest_in;
+use dlog_storage::log::reader::greatest_in;
 use prost::Message as _;
 use std::ops::Range;
 

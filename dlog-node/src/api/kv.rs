@@ -18,7 +18,7 @@ use dlog_core::{Offset, PartitionIndex};
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{GetKeyRequest, GetKeyResponse, KeyEntry, ListKeysRequest, ListKeysResponse};
 use dlog_storage::StorageError;
-use dlog_storage::key_index::IndexView;
+use dlog_storage::state_store::key_index::IndexView;
 use prost::Message;
 use std::sync::Arc;
 use std::time::Duration;

@@ -3,7 +3,7 @@
 //! A file system frees all blocks of a file at once, and the journal's syncs wait meanwhile. So the
 //! shards only move such files into the trash. It exists while the node runs.
 
-use dlog_storage::os_disk::{TRASH, TRASH_ABOVE_BYTES, TRASH_SEPARATOR};
+use dlog_storage::disk::os_disk::{TRASH, TRASH_ABOVE_BYTES, TRASH_SEPARATOR};
 use dlog_storage::{Disk, OsDisk};
 use std::fs::{self, DirEntry, File};
 use std::io;

@@ -1,5 +1,5 @@
 //! Asks the voters of each log how old its records are. Every replica does so, so that a new leader
-//! knows the ages already. [`dlog_storage::ages`] has the rule.
+//! knows the ages already. [`dlog_storage::log::ages`] has the rule.
 
 use crate::base::clock::agreement::Verdict;
 use crate::base::clock::wall_clock;
@@ -11,7 +11,7 @@ use dlog_core::{LogId, NodeId, Offset};
 use dlog_protocol::v1::{AgesResponse, LogAges, LogEnds, NodeTrouble};
 use dlog_replication::level::LEVEL_OF_AGES;
 use dlog_replication::quorum::majority;
-use dlog_storage::ages::opinion;
+use dlog_storage::log::ages::opinion;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

@@ -9,7 +9,7 @@ use crate::shard::replicas::ReplicaHandle;
 use crate::state::context::NodeContext;
 use dlog_core::ReplicaId;
 use dlog_replication::Catalogue;
-use dlog_storage::key_index::KeyIndex;
+use dlog_storage::state_store::key_index::KeyIndex;
 use indexer::Indexer;
 use std::collections::BTreeMap;
 use std::io::ErrorKind;

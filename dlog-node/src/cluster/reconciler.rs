@@ -12,7 +12,7 @@ use dlog_consensus::Membership;
 use dlog_core::{NodeId, ReplicaId};
 use dlog_replication::reconcile::LocalAction;
 use dlog_replication::{Catalogue, LocalReplicas, TopicSettings};
-use dlog_storage::retention::RetentionLimits;
+use dlog_storage::log::retention::RetentionLimits;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};

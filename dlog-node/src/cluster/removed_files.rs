@@ -6,8 +6,9 @@ use crate::base::journal_dir::with_dirs;
 use crate::state::context::NodeContext;
 use dlog_core::{ShardId, text};
 use dlog_protocol::v1::NodeTrouble;
+use dlog_storage::directory::identity;
 use dlog_storage::journal_dir::Place;
-use dlog_storage::{OsDisk, StorageError, identity, rescue_shard};
+use dlog_storage::{OsDisk, StorageError, rescue_shard};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 

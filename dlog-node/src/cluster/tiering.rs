@@ -16,7 +16,7 @@ use dlog_replication::Catalogue;
 use dlog_replication::catalogue::{PartitionInfo, TopicInfo};
 use dlog_replication::level::LEVEL_OF_FLOOR_TIME;
 use dlog_shard::{CommitterMessage, SegmentCommand};
-use dlog_storage::retention::RetentionLimits;
+use dlog_storage::log::retention::RetentionLimits;
 use dlog_tier::{Failure, Keeper, Leader, OBJECT_BYTES_MAX, Origin, Round, Settings};
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -5,8 +5,9 @@ use crate::base::errors::StartError;
 use dlog_core::{LogIndex, ShardId, text};
 use dlog_replication::catalogue::LoadError;
 use dlog_shard::restore::RestoreError;
+use dlog_storage::directory::identity;
 use dlog_storage::recovery::is_shard_empty;
-use dlog_storage::{Disk, Identity, OsDisk, StorageError, identity};
+use dlog_storage::{Disk, Identity, OsDisk, StorageError};
 use std::path::Path;
 
 /// Fails if a shard is gone, since a new one would give its offsets again. `applied` is the state's index.

@@ -10,8 +10,9 @@ use crate::cluster::joining;
 use crate::cluster::readiness::Readiness;
 use anyhow::bail;
 use dlog_core::{NodeId, ShardId, text};
-use dlog_storage::space_keeper::with_room;
-use dlog_storage::{ClusterId, DirectoryId, Disk, Identity, OsDisk, boots, identity};
+use dlog_storage::directory::{boots, identity};
+use dlog_storage::space::space_keeper::with_room;
+use dlog_storage::{ClusterId, DirectoryId, Disk, Identity, OsDisk};
 use std::sync::Arc;
 
 /// A node that has an identity, but may not belong to a cluster yet.

@@ -11,7 +11,8 @@ use dlog_core::{Boot, ClusterId, DirectoryId, EarlierBoots, GroupNumber, Identit
 use dlog_protocol::v1;
 use dlog_replication::{PeerIdentity, PeerRefused, PeerTable};
 use dlog_shard::CommitterMessage;
-use dlog_storage::{OsDisk, StorageError, boots};
+use dlog_storage::directory::boots;
+use dlog_storage::{OsDisk, StorageError};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};

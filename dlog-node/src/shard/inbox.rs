@@ -14,7 +14,7 @@ use dlog_core::transaction::{CheckId, Marker};
 use dlog_core::write::LogPoint;
 use dlog_core::{Frame, LogId, LogIndex, ReplicaId, Space, Term, TimestampMs, limits};
 use dlog_replication::Intent;
-use dlog_storage::retention::RetentionLimits;
+use dlog_storage::log::retention::RetentionLimits;
 use dlog_storage::{Arrival, GroupNumber, WrittenOut};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -25,7 +25,7 @@ use dlog_core::transaction::CheckId;
 use dlog_core::write::{Create, LogPoint};
 use dlog_core::{Frame, LogId, LogIndex, MonotonicTime, Offset, ReplicaId, RequestId};
 use dlog_shard::{CommitterMessage, MESSAGES_PER_TURN, Next, Replicator, SegmentCommand};
-use dlog_storage::retention::RetentionLimits;
+use dlog_storage::log::retention::RetentionLimits;
 use outputs::{Port, Published};
 use repairs::Repairs;
 use std::collections::BTreeMap;

@@ -2,7 +2,7 @@
 //! tick, and computes the new log starts of those that are led here. Followers get a new log start as
 //! an entry of the log. They end their own segments, so that they can tell the records' ages.
 //!
-//! All its inputs are in memory, so it never waits for the disk. [`dlog_storage::retention`]
+//! All its inputs are in memory, so it never waits for the disk. [`dlog_storage::log::retention`]
 //! decides what is deleted. In a log with transactions,
 //! a task first counts the hidden offsets below the new log start, and the log is planned again.
 
@@ -11,7 +11,7 @@ use crate::base::random::random;
 use dlog_consensus::LogStart;
 use dlog_core::{LogIndex, MonotonicTime, Offset, ReplicaId, TimestampMs};
 use dlog_storage::Ages;
-use dlog_storage::retention::{LogFacts, RetentionLimits, RetentionPlan, SegmentFacts, plan};
+use dlog_storage::log::retention::{LogFacts, RetentionLimits, RetentionPlan, SegmentFacts, plan};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 use tokio::sync::oneshot;

@@ -30,7 +30,7 @@ use dlog_replication::reconcile::LocalReplica;
 use dlog_shard::{
     Backlog, BudgetOptions, Committer, CommitterMessage, CommitterOptions, Flusher, Loaded, RestoreError, StatesFound,
 };
-use dlog_storage::space_keeper::open_store;
+use dlog_storage::space::space_keeper::open_store;
 use dlog_storage::{
     Identity, LogReader, OsDisk, ShardIdentity, ShardStore, SpaceKeeper, SpaceOptions, StallBounds, StorageError,
     StoreOptions,

@@ -1,7 +1,7 @@
 //! [`Tables`]: the node's index of keys, while it is open.
 
 use dlog_storage::StorageError;
-use dlog_storage::key_index::KeyIndex;
+use dlog_storage::state_store::key_index::KeyIndex;
 use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex, RwLock};
 use tokio::sync::watch;

@@ -11,7 +11,7 @@ use dlog_format::cli::{Output, runtime};
 use dlog_format::exit::Exit;
 use dlog_format::{out, units};
 use dlog_node::api::ids::{CEILING_FILE, ceiling_time};
-use dlog_storage::identity;
+use dlog_storage::directory::identity;
 use dlog_storage::inspect::{self, Damage, FrameAt, LogPlace, LogReport};
 use dlog_tools::consume::sink::Sink;
 use serde_json::{Value, json};

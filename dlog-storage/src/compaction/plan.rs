@@ -1,8 +1,8 @@
 //! Decides whether a log needs a pass of compaction, and what the pass covers. The code is pure.
 
 use super::{CompactionSettings, Leader, is_older};
-use crate::clean_part::CleanPart;
-use crate::retention::SegmentFacts;
+use crate::log::clean_part::CleanPart;
+use crate::log::retention::SegmentFacts;
 use dlog_core::compaction::entry::TIME_UNTRUSTED;
 use dlog_core::compaction::{CompactionState, Pass};
 use dlog_core::mutants::{self, Mutant};

@@ -1,9 +1,9 @@
 //! [`Source`]: the batches that a pass covers, first those of the clean part, then the dirty ones.
 
-use crate::clean_part::CleanPart;
 use crate::disk::Disk;
 use crate::error::StorageError;
-use crate::reader::LogReader;
+use crate::log::clean_part::CleanPart;
+use crate::log::reader::LogReader;
 use bytes::Bytes;
 use dlog_core::compaction::Pass;
 use dlog_core::transaction::AbortIndex;

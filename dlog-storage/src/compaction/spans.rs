@@ -1,7 +1,7 @@
 //! [`Spans`]: the ages of the records in a pass. Each former segment keeps its arrival time for
 //! retention, and the time of its first pass for its tombstones.
 
-use crate::retention::SegmentFacts;
+use crate::log::retention::SegmentFacts;
 use dlog_core::compaction::entry::{Span, TIME_UNTRUSTED};
 use dlog_core::limits::COMPACTION_SPANS_MAX;
 use dlog_core::{Offset, TimestampMs};

@@ -6,7 +6,7 @@ mod reads;
 mod transactions;
 
 use super::*;
-use crate::log::tests::{DIR, disk, read_all};
+use crate::log::writer::tests::{DIR, disk, read_all};
 use crate::testing::{FrameMaker, IDENTITY, OPTIONS};
 use crate::{Log, SimDisk, TailCache};
 use bytes::Bytes;

@@ -2,8 +2,8 @@
 
 use super::readable::Readable;
 use super::{FrameAt, Span, read_header};
+use crate::log::segment::{SEGMENT_HEADER_BYTES, SegmentHeader};
 use crate::recovery::list;
-use crate::segment::{SEGMENT_HEADER_BYTES, SegmentHeader};
 use crate::{Disk, DiskFile, SegmentName, StorageError};
 use dlog_core::frame::{FRAME_HEADER_BYTES, FrameHeader};
 use dlog_core::write::LogPoint;
@@ -84,8 +84,8 @@ fn is_replaced(frame: &Frame, shown: LogIndex, later: &mut VecDeque<SegmentFile>
 mod tests {
     use super::*;
     use crate::SimDisk;
-    use crate::log_state::DIRECT_GENERATIONS_FROM as DIRECT;
-    use crate::segment::write_frames;
+    use crate::log::log_state::DIRECT_GENERATIONS_FROM as DIRECT;
+    use crate::log::segment::write_frames;
     use crate::testing::{FrameMaker, IDENTITY};
     use dlog_core::Term;
     use std::ops::Range;

@@ -5,10 +5,10 @@ use super::{Damage, FrameAt, Span, read_header};
 use crate::checkpoint::ReplicaCheckpoint;
 use crate::disk::{Disk, DiskFile};
 use crate::error::StorageError;
-use crate::log_state::{LogIdentity, LogState, SegmentName, SegmentState};
+use crate::log::log_state::{LogIdentity, LogState, SegmentName, SegmentState};
+use crate::log::segment::SegmentHeader;
+use crate::log::walk::check_batch;
 use crate::recovery::{ShardPicture, inspect_shard};
-use crate::segment::SegmentHeader;
-use crate::walk::check_batch;
 use bytes::Bytes;
 use dlog_core::compaction::entry::Entry;
 use dlog_core::frame::FrameHeader;
@@ -212,7 +212,7 @@ pub fn log<D: Disk>(
     cluster: ClusterId,
     visit: &mut dyn FnMut(FrameAt<'_>),
 ) -> Result<LogReport, StorageError> {
-    let shard_dir = crate::whole_file::join(&place.root, &format!("shard-{}", place.shard));
+    let shard_dir = crate::disk::whole_file::join(&place.root, &format!("shard-{}", place.shard));
     let mut tries = 0;
     loop {
         tries += 1;
@@ -388,7 +388,7 @@ fn scan_named<D: Disk>(
         Err(bad) => damage.push(bad),
         Ok(header) if header != expected => {
             let detail = format!("the header is another segment's: {header:?}");
-            damage.push(whole(0, crate::segment::SEGMENT_HEADER_BYTES as u64, detail));
+            damage.push(whole(0, crate::log::segment::SEGMENT_HEADER_BYTES as u64, detail));
         }
         Ok(_) => {}
     }

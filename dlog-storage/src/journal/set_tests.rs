@@ -1,7 +1,7 @@
 //! Files are made ready in slices, used in turn and used again.
 
 use super::*;
-use crate::sim_disk::SimDisk;
+use crate::disk::sim_disk::SimDisk;
 use dlog_core::write::WriteOp;
 use dlog_core::{LogId, LogIndex, ReplicaId, Term};
 

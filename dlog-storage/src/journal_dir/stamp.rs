@@ -1,9 +1,10 @@
 //! [`Stamp`]: the file by which a data directory and its journals' folder name each other. Its bytes
 //! are described in docs/developers/format.md.
 
-use crate::quarantine::remove_if_there;
+use super::Place;
+use crate::disk::whole_file::{self, take};
+use crate::log::quarantine::remove_if_there;
 use crate::recovery::sync_up;
-use crate::whole_file::{self, take};
 use crate::{Disk, StorageError};
 use dlog_core::{Boot, DirectoryId};
 
@@ -13,14 +14,6 @@ pub(super) const IN_DATA: Names = ["journal-dir", "journal-dir.spare"];
 pub(super) const IN_JOURNALS: Names = ["data-dir", "data-dir.spare"];
 const MAGIC: &[u8; 8] = b"DLOGJDR\0";
 const VERSION: u32 = 1;
-
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum Place {
-    #[default]
-    DataDir,
-    /// An absolute path.
-    Folder(String),
-}
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Stamp {

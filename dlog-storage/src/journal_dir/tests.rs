@@ -1,8 +1,9 @@
 //! Moves among three disks that lose power apart.
 
 use super::*;
+use crate::disk::whole_file;
 use crate::journal::file::file_name;
-use crate::{LoseUnsynced, SimDisk, SimDiskOptions, whole_file};
+use crate::{LoseUnsynced, SimDisk, SimDiskOptions};
 use dlog_core::DirectoryId;
 
 const PATHS: [&str; 3] = ["/data", "/one", "/two"];

@@ -8,7 +8,7 @@ use crate::disk::{Disk, DiskFile};
 use crate::error::StorageError;
 use crate::journal::file::{FIRST_GROUP_AT, HeaderRead, file_name, read_header};
 use crate::journal::set::IdleFile;
-use crate::quarantine;
+use crate::log::quarantine;
 use dlog_core::{ClusterId, ShardId};
 use std::collections::BTreeSet;
 use std::io::ErrorKind;

@@ -3,8 +3,8 @@
 //! not be written.
 
 use crate::checkpoint::Checkpoint;
-use crate::log_state::SegmentName;
-use crate::segment::SEGMENT_HEADER_BYTES;
+use crate::log::log_state::SegmentName;
+use crate::log::segment::SEGMENT_HEADER_BYTES;
 use dlog_core::write::{LogPoint, ReplicaWrite, WriteOp};
 use dlog_core::{LogId, LogIndex, Offset, ReplicaId};
 use std::collections::BTreeMap;

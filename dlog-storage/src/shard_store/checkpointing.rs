@@ -4,12 +4,12 @@
 use super::SegmentSide;
 use super::journal_side::JournalNeed;
 use super::segment_side::Replica;
+use crate::checkpoint::producers;
 use crate::checkpoint::{Checkpoint, ReplicaCheckpoint, write_slot};
 use crate::disk::Disk;
 use crate::error::StorageError;
-use crate::log::Log;
-use crate::producers;
-use crate::quarantine;
+use crate::log::quarantine;
+use crate::log::writer::Log;
 use bytes::Bytes;
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::{LogIndex, ReplicaId};

@@ -10,13 +10,13 @@
 use super::ShardIdentity;
 use crate::disk::{Disk, DiskFile};
 use crate::error::StorageError;
-use crate::index::direct;
 use crate::journal::group::frames;
-use crate::log_state::{DIRECT_GENERATIONS_FROM, LogIdentity, SegmentName};
-use crate::quarantine;
+use crate::log::index::direct;
+use crate::log::log_state::{DIRECT_GENERATIONS_FROM, LogIdentity, SegmentName};
+use crate::log::quarantine;
+use crate::log::segment::{SEGMENT_HEADER_BYTES, SegmentHeader, write_frames};
 use crate::recovery::ShardPaths;
-use crate::replica_meta::ReplicaMeta;
-use crate::segment::{SEGMENT_HEADER_BYTES, SegmentHeader, write_frames};
+use crate::recovery::replica_meta::ReplicaMeta;
 use dlog_core::compaction::entry::is_roll;
 use dlog_core::limits::{DIRECT_AFTER_BYTES, DIRECT_CHECKPOINT_BYTES, DIRECT_FIRST_BYTES, DIRECT_WRITE_BYTES};
 use dlog_core::mutants::{self, Mutant};

@@ -3,14 +3,14 @@
 
 use super::direct_write::{self, DirectWriter, Placement};
 use super::{CheckpointStart, ClosedSegments, Poison, ProducerTable, StoreStats, unknown};
+use crate::checkpoint::manifest::{self, Manifest};
+use crate::checkpoint::producers;
 use crate::checkpoint::{Tombstone, TombstoneKind};
 use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::journal::{GroupFailure, GroupWeight, Journal, JournalPosition, weight};
-use crate::manifest::{self, Manifest};
-use crate::producers;
+use crate::recovery::replica_meta::ReplicaMeta;
 use crate::recovery::{ShardPaths, Slots};
-use crate::replica_meta::ReplicaMeta;
 use dlog_core::limits::{CHECKPOINT_LOGS_PER_FILE, CHECKPOINT_SPARE_FILES};
 use dlog_core::write::{ReplicaWrite, WriteOp};
 use dlog_core::{Frame, FrameKind, GroupNumber, LogId, LogIndex, ReplicaId};

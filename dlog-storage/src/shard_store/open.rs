@@ -4,12 +4,12 @@
 use super::direct_write::DirectWriter;
 use super::segment_side::Replica;
 use super::{JournalSide, SegmentSide, ShardIdentity, ShardStore, StoreOptions};
+use crate::checkpoint::manifest;
+use crate::checkpoint::producers;
 use crate::disk::Disk;
 use crate::error::StorageError;
-use crate::manifest;
-use crate::producers;
+use crate::log::tail_cache::TailCache;
 use crate::recovery::{LogMaker, NamedTable, NamedTables, ShardPaths, named_tables, recover};
-use crate::tail_cache::TailCache;
 use bytes::Bytes;
 use dlog_core::write::RestoredReplica;
 use dlog_core::{LogIndex, ReplicaId};

@@ -9,8 +9,8 @@
 use super::segment_side::{Replica, SegmentSide};
 use crate::disk::Disk;
 use crate::error::StorageError;
-use crate::log::Log;
-use crate::log::times::Arrival;
+use crate::log::writer::Log;
+use crate::log::writer::times::Arrival;
 use dlog_core::write::LogPoint;
 use dlog_core::{LogId, LogIndex, ReplicaId, TimestampMs};
 

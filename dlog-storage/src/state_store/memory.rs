@@ -2,7 +2,7 @@
 
 use super::{StateChange, StateStore, check_rises};
 use crate::error::StorageError;
-use crate::segment::lock;
+use crate::log::segment::lock;
 use bytes::Bytes;
 use dlog_core::LogIndex;
 use std::collections::BTreeMap;

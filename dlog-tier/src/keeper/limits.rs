@@ -1,5 +1,5 @@
 //! Applies both kinds of retention: the local limits move the floor, and the topic's own limits
-//! move the log start. [`dlog_storage::retention`] decides for both.
+//! move the log start. [`dlog_storage::log::retention`] decides for both.
 
 use super::{Failure, Work};
 use crate::object::Object;
@@ -8,7 +8,7 @@ use dlog_core::TimestampMs;
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::tier::Point;
 use dlog_storage::Disk;
-use dlog_storage::retention::{LogFacts, SegmentFacts, plan};
+use dlog_storage::log::retention::{LogFacts, SegmentFacts, plan};
 
 impl<S: Store, D: Disk> Work<'_, S, D> {
     /// Raises the floor, as far as the store has intact objects for all that replicas would drop.

@@ -10,7 +10,7 @@ use dlog_core::mutants::{self, Mutant};
 use dlog_core::tier::Point;
 use dlog_core::{Frame, LogIndex, Offset, TimestampMs};
 use dlog_storage::Disk;
-use dlog_storage::reader::LocalSegment;
+use dlog_storage::log::reader::LocalSegment;
 
 /// A round ends after so many objects or bytes, so that the floor follows and other logs get a turn.
 pub(super) const ROUND_OBJECTS: usize = 16;

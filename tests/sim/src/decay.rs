@@ -10,7 +10,7 @@ mod kinds;
 
 pub use kinds::{Kind, Reach};
 
-use dlog_storage::sim_disk::SECTOR_BYTES;
+use dlog_storage::disk::sim_disk::SECTOR_BYTES;
 use dlog_storage::{Disk, DiskFile, ShardIdentity, SimDisk};
 use kinds::{Files, list};
 use std::fmt;

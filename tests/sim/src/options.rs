@@ -17,7 +17,7 @@ use crate::trace::Focus;
 use dlog_consensus::ReplicaOptions;
 use dlog_storage::StoreOptions;
 use dlog_storage::compaction::{CleanerOptions, CompactionSettings};
-use dlog_storage::retention::RetentionLimits;
+use dlog_storage::log::retention::RetentionLimits;
 use draws::{draw_compaction, draw_faults, draw_network, draw_replica, draw_store, draw_tiering, draw_topics};
 use std::fmt;
 use std::time::Duration;

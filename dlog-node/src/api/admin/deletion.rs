@@ -12,7 +12,7 @@ use dlog_core::{Offset, PartitionIndex, TimestampMs};
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{Deletion, DescribeDeletionRequest};
 use dlog_replication::{SettingChanges, TopicSettings};
-use dlog_storage::retention::{RetentionLimits, forecast};
+use dlog_storage::log::retention::{RetentionLimits, forecast};
 use std::time::Duration;
 use tokio::time::Instant;
 

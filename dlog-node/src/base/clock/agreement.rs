@@ -6,7 +6,7 @@
 
 use super::{Clock, wall_clock};
 use dlog_core::TimestampMs;
-use dlog_storage::retention::{ClockGuard, ClockVerdict, SETTLE_MS};
+use dlog_storage::log::retention::{ClockGuard, ClockVerdict, SETTLE_MS};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]

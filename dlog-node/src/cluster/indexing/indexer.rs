@@ -9,7 +9,7 @@ use dlog_core::limits::{KIB, MIB};
 use dlog_core::table::{Coverage, LogMarks, changes};
 use dlog_core::{Offset, ReplicaId};
 use dlog_protocol::v1::KeyEntry;
-use dlog_storage::key_index::{IndexChanges, KeyIndex};
+use dlog_storage::state_store::key_index::{IndexChanges, KeyIndex};
 use dlog_storage::{BatchRead, StorageError};
 use prost::Message;
 use std::sync::Arc;

@@ -3,7 +3,7 @@
 use super::replicas_of_tables;
 use crate::state::context::NodeContext;
 use dlog_core::{Offset, ReplicaId};
-use dlog_storage::key_index::KeyIndex;
+use dlog_storage::state_store::key_index::KeyIndex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

@@ -7,7 +7,7 @@ use crate::tier::{Batches, unavailable};
 use bytes::Bytes;
 use dlog_core::error::ErrorDetail;
 use dlog_core::{BatchHeader, Offset, Term, TimestampMs, batch};
-use dlog_storage::reader::{first_at, greatest_in};
+use dlog_storage::log::reader::{first_at, greatest_in};
 use std::cmp::Reverse;
 use std::ops::Range;
 use std::sync::Arc;

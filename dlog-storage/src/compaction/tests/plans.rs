@@ -1,7 +1,7 @@
 //! When a pass runs.
 
 use super::*;
-use crate::retention::{self, RetentionLimits};
+use crate::log::retention::{self, RetentionLimits};
 
 const MINUTE: u64 = 60_000;
 

@@ -9,7 +9,7 @@ use crate::disk::{Disk, DiskFile};
 use crate::error::StorageError;
 use crate::journal::file::{FILL_BYTES, FIRST_GROUP_AT, JournalFile, encode_header, file_name};
 use crate::journal::format::GROUP_ALIGN;
-use crate::quarantine;
+use crate::log::quarantine;
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::{ClusterId, ShardId};
 

@@ -16,12 +16,13 @@ use dlog_core::write::{Create, LogPoint, ReplicaWrite, WriteOp};
 use dlog_core::{
     BatchHeader, Boot, Frame, FrameKind, LogId, LogIndex, NodeId, Offset, PeerStarts, ReplicaId, Term, TimestampMs,
 };
+use dlog_storage::directory::{boots, identity};
+use dlog_storage::inspect::verify;
 use dlog_storage::inspect::{self, LogPlace};
 use dlog_storage::journal::file::FIRST_GROUP_AT;
 use dlog_storage::journal::format::{GROUP_HEADER_BYTES, GroupHeader};
 use dlog_storage::{
-    DirectoryId, Disk, DiskFile, Identity, JournalOptions, LogOptions, ShardIdentity, ShardStore, SimDisk,
-    StoreOptions, boots, identity, verify,
+    DirectoryId, Disk, DiskFile, Identity, JournalOptions, LogOptions, ShardIdentity, ShardStore, SimDisk, StoreOptions,
 };
 use std::collections::BTreeMap;
 use std::sync::LazyLock;

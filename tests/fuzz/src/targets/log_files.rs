@@ -7,8 +7,8 @@ use crate::targets::small_files::{CLUSTER, disk_with, mend_crc_behind, point};
 use bytes::Bytes;
 use dlog_core::write::LogPoint;
 use dlog_core::{Frame, FrameKind, LogId, LogIndex, Offset, ReplicaId, Term, TimestampMs};
-use dlog_storage::index::{IndexName, SparseIndex};
-use dlog_storage::segment::{SEGMENT_HEADER_BYTES, SegmentHeader};
+use dlog_storage::log::index::{IndexName, SparseIndex};
+use dlog_storage::log::segment::{SEGMENT_HEADER_BYTES, SegmentHeader};
 use dlog_storage::{LogIdentity, inspect};
 
 pub(super) const INDEX: Target = Target {

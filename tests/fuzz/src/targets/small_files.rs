@@ -7,13 +7,14 @@ use dlog_core::write::{LogPoint, ReplicaState, TermStart};
 use dlog_core::{
     Boot, BootstrapMember, LogId, LogIndex, NodeId, Offset, PeerStarts, ReplicaId, ShardId, Term, TimestampMs,
 };
+use dlog_storage::checkpoint::manifest::{self, Manifest};
+use dlog_storage::checkpoint::producers;
 use dlog_storage::checkpoint::{Checkpoint, ReplicaCheckpoint};
+use dlog_storage::directory::{boots, identity};
 use dlog_storage::journal::JournalPosition;
-use dlog_storage::manifest::{self, Manifest};
-use dlog_storage::producers;
 use dlog_storage::{
     ClusterId, DirectoryId, Disk, DiskFile, GroupNumber, Identity, LogState, SegmentState, SimDisk, Tombstone,
-    TombstoneKind, boots, identity,
+    TombstoneKind,
 };
 use std::collections::BTreeMap;
 

@@ -5,7 +5,7 @@ use dlog_consensus::ReplicaProgress;
 use dlog_core::tier::{Point, TierState};
 use dlog_core::write::LogPoint;
 use dlog_core::{Offset, TimestampMs};
-use dlog_storage::retention::{RetentionLimits, SegmentFacts};
+use dlog_storage::log::retention::{RetentionLimits, SegmentFacts};
 use dlog_tier::{Chain, Object};
 use std::collections::BTreeMap;
 

@@ -5,7 +5,8 @@ use super::SHARD;
 use dlog_consensus::PeerMessage;
 use dlog_core::{GroupNumber, Identity, NodeId};
 use dlog_replication::{PeerIdentity, PeerRefused, PeerTable};
-use dlog_storage::{SimDisk, StorageError, boots, identity};
+use dlog_storage::directory::{boots, identity};
+use dlog_storage::{SimDisk, StorageError};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 

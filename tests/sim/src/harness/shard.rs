@@ -6,7 +6,7 @@ use dlog_consensus::{FetchId, Input, PeerMessage, ReplicaOptions, WriteId};
 use dlog_core::write::{LogPoint, RestoredReplica};
 use dlog_core::{ClusterId, Fault, Frame, GroupNumber, LogIndex, MonotonicTime, ReplicaId, ShardId, TimestampMs};
 use dlog_shard::{Loaded, Replicator, RestoreError, RestoreOptions, StatesFound, restore};
-use dlog_storage::space_keeper::open_store;
+use dlog_storage::space::space_keeper::open_store;
 use dlog_storage::{
     ShardIdentity, ShardStore, SimDisk, SpaceKeeper, SpaceOptions, StorageError, StoreOptions, WrittenOut,
 };

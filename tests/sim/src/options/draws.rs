@@ -3,7 +3,7 @@
 use super::{CompactionOptions, Fault, NetworkOptions, StoreFaults, TieringOptions, TopicOptions};
 use dlog_consensus::ReplicaOptions;
 use dlog_storage::compaction::{CleanerOptions, CompactionSettings};
-use dlog_storage::retention::RetentionLimits;
+use dlog_storage::log::retention::RetentionLimits;
 use dlog_storage::{DirectWriteOptions, JournalOptions, LogOptions, StateLogOptions, StateLogs, StoreOptions};
 use std::time::Duration;
 

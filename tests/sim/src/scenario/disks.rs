@@ -2,7 +2,8 @@
 
 use super::stage::Stage;
 use crate::harness::SHARD;
-use dlog_storage::{Disk, SimDisk, identity, inspect};
+use dlog_storage::directory::identity;
+use dlog_storage::{Disk, SimDisk, inspect};
 
 impl Stage {
     /// Decay: both headers of a node's last journal group lose a bit.

@@ -8,7 +8,8 @@ use crate::schedule::MILLISECOND;
 use dlog_core::{BootstrapMember, DirectoryId, Identity};
 use dlog_replication::bootstrap::Member;
 use dlog_replication::{PeerIdentity, PeerTable};
-use dlog_storage::{ShardStore, SimDisk, StorageError, StoreOptions, boots, identity};
+use dlog_storage::directory::{boots, identity};
+use dlog_storage::{ShardStore, SimDisk, StorageError, StoreOptions};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 

@@ -62,7 +62,7 @@ const BANS: &[Ban] = &[
         words: &["std::fs", "SystemTime::now"],
         tests_may: true,
         except: &[
-            ("dlog-storage/src/os_disk.rs", "the Disk over the operating system"),
+            ("dlog-storage/src/disk/os_disk.rs", "the Disk over the operating system"),
             ("dlog-storage/src/state_store/rocks/checks.rs", "RocksDB's own files, which no Disk holds"),
         ],
         why: "dlog-storage reaches files and their clock through the Disk trait, so that the simulator can stand in for them",
@@ -78,7 +78,10 @@ const BANS: &[Ban] = &[
         crates: &["dlog-storage"],
         words: &["thread::Builder", "thread::scope"],
         tests_may: true,
-        except: &[("dlog-storage/src/os_disk.rs", "syncs files at the same time, in threads that end with the call")],
+        except: &[(
+            "dlog-storage/src/disk/os_disk.rs",
+            "syncs files at the same time, in threads that end with the call",
+        )],
         why: "the simulator can't run threads: use Disk::sync_each",
     },
     Ban {
@@ -205,7 +208,7 @@ mod tests {
         assert_eq!(lines("dlog-core/src/x.rs", text), [3]);
         assert_eq!(lines("dlog-storage/src/x.rs", text), [0usize; 0]);
         assert_eq!(lines("dlog-storage/src/x.rs", "use std::fs;\n"), [1]);
-        assert_eq!(lines("dlog-storage/src/os_disk.rs", "use std::fs;\n"), [0usize; 0]);
+        assert_eq!(lines("dlog-storage/src/disk/os_disk.rs", "use std::fs;\n"), [0usize; 0]);
         assert_eq!(lines("dlog-server/src/x.rs", "use std::fs;\n"), [0usize; 0]);
     }
 }
