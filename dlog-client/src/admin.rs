@@ -1,6 +1,6 @@
 //! [`Admin`]: operations on topics, groups, partitions and nodes, and the cluster's health.
 
-use crate::backoff::{Backoff, random_seed};
+use crate::backoff::{backoff, random_seed};
 use crate::client::{Client, LONGEST_CALL, Retry};
 use crate::connection::Connection;
 use crate::deadline::Deadline;
@@ -142,13 +142,13 @@ impl Admin {
         deadline: Deadline,
         read: impl Fn() -> F,
     ) -> Result<T, Error> {
-        let mut backoff = Backoff::new(random_seed());
+        let mut backoff = backoff(random_seed());
         loop {
             match (read().await, name) {
                 (Err(error), Some(name)) if error.code() == ErrorCode::UnknownTopic && !deadline.has_passed() => {
                     // Only the metadata group can say for certain that there is no such topic.
                     self.client.refresh(name, false, Instant::now(), deadline).await?;
-                    deadline.sleep(backoff.step(None)).await;
+                    deadline.sleep(backoff.step()).await;
                 }
                 (answer, _) => return answer.map_err(Error::of_read),
             }

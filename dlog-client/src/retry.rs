@@ -5,8 +5,9 @@
 
 mod pause;
 
-use crate::backoff::Backoff;
+use crate::backoff::backoff;
 use crate::error::Error;
+use dlog_core::backoff::Backoff;
 use dlog_core::{ErrorCode, Outcome, Stage};
 use std::time::Duration;
 
@@ -55,7 +56,7 @@ impl Tries {
         Tries {
             retry,
             elsewhere: false,
-            backoff: Backoff::new(seed),
+            backoff: backoff(seed),
             outcome: Outcome::Rejected,
             hinted: false,
             earlier: None,
@@ -99,7 +100,8 @@ impl Tries {
     pub fn next(&mut self, error: &Error, hinted: bool) -> (Next, Duration) {
         let first_hint = hinted && !self.hinted;
         self.hinted = hinted;
-        let wait = self.backoff.step(error.detail().retry_after_ms);
+        let asked = Duration::from_millis(error.detail().retry_after_ms.unwrap_or(0).into());
+        let wait = self.backoff.step().max(asked);
         match error.code() {
             _ if first_hint => (Next::Hinted, Duration::ZERO),
             _ if hinted => (Next::Hinted, wait),

@@ -6,9 +6,10 @@
 //! [`batch`] is Kafka's RecordBatch v2, the bytes that a producer sends and a consumer gets.
 //! [`limits`] has every hard bound with its reason, and [`error`] the errors that a client can get.
 //!
-//! The crate uses no files, sockets, threads, clocks or random numbers.
+//! The crate uses no files, sockets, threads or clocks, and gets its seeds as arguments.
 
 pub mod acks;
+pub mod backoff;
 pub mod batch;
 mod batch_builder;
 pub mod batch_cut;

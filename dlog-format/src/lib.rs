@@ -7,6 +7,7 @@ pub mod deletion;
 pub mod exit;
 pub mod out;
 pub mod records;
+pub mod retries;
 pub mod schemas;
 pub mod show;
 pub mod spelling;

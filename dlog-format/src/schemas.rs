@@ -16,6 +16,7 @@ pub use compiled::Compiled;
 pub use registered::{Name, Reference, Registered, Rule};
 
 use crate::records::framing::Part;
+use crate::retries::{Pauses, Retries};
 use dlog_client::Client;
 use dlog_core::text::escape;
 use dlog_schema::{Codec, Schema, SchemaId, limits};
@@ -34,8 +35,7 @@ const CODEC_BYTES_MAX: usize = 4 * limits::SCHEMA_BYTES_MAX;
 /// A URL isn't asked for more unknown ids than this, since such records aren't framed at all.
 const UNKNOWN_IDS_MAX: usize = 100;
 /// The first and the longest pause before a registry is asked again.
-const RETRY_MIN: Duration = Duration::from_millis(100);
-const RETRY_MAX: Duration = Duration::from_secs(2);
+const PAUSES: Pauses = Duration::from_millis(100)..=Duration::from_secs(2);
 
 /// Why the registry gives no answer. No record is to blame.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -302,22 +302,22 @@ impl Schemas {
     where
         F: Future<Output = Result<T, RegistryError>>,
     {
-        let begun = Instant::now();
-        let mut pause = RETRY_MIN;
+        let (mut retries, mut has_warned) = (Retries::from_now(PAUSES), false);
         loop {
+            let pause = retries.next_pause();
             match request().await {
                 Err(error)
                     if error.cause == Cause::Outage
-                        && self.patience.is_none_or(|most| begun.elapsed() + pause < most) =>
+                        && self.patience.is_none_or(|most| retries.failing_for() + pause < most) =>
                 {
-                    if self.patience.is_none() && pause == RETRY_MIN {
+                    if self.patience.is_none() && !has_warned {
+                        has_warned = true;
                         (self.warn)(format!("{}; still trying", error.message.lines().next().unwrap_or_default()));
                     }
                 }
                 result => return result,
             }
             tokio::time::sleep(pause).await;
-            pause = RETRY_MAX.min(2 * pause);
         }
     }
 }

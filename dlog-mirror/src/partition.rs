@@ -6,13 +6,14 @@ use super::facts::{Facts, History, Task, Topic};
 use super::history::{Diverged, Tail};
 use super::progress::Lag;
 use super::reader::{Chunk, Reader};
-use super::retries::{Retries, is_full};
+use super::retries::{FORGIVEN_TO, PAUSES, is_full, pause};
 use super::verdict::offsets;
 use anyhow::bail;
 use dlog_client::CopyTarget;
 use dlog_client::v1::{CopyLoss, CopyNote};
 use dlog_core::Offset;
 use dlog_core::copy::{Backlog, Unfit};
+use dlog_format::retries::Retries;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -68,7 +69,7 @@ impl Copying {
                 found,
                 lag: mirror.progress.new_lag(),
                 since,
-                retries: Retries::default(),
+                retries: Retries::new(PAUSES),
                 until: None,
                 lower_since: None,
                 end: 0,
@@ -144,7 +145,7 @@ impl Partition {
                 mirror.progress.warn(&self.name(), format!("{error:#}; trying again"));
             }
             let patience = if runs_on || self.waits_for_source(&mirror).await { Duration::MAX } else { mirror.timeout };
-            let Err(error) = self.retries.pause(error, patience).await else { continue };
+            let Err(error) = pause(&mut self.retries, error, patience).await else { continue };
             if let Some(Diverged(why)) = error.downcast_ref() {
                 self.found().history = History::Diverged(why.clone());
                 return diverged.cancel();
@@ -163,7 +164,7 @@ impl Partition {
         let is_run = self.rules.goal == Goal::PresentEnd && mirror.options.purpose == super::plan::Purpose::Run;
         let is_down = is_run && mirror.source.metadata(self.since).await.is_err();
         if is_down {
-            self.retries.forgive();
+            self.retries.forgive(FORGIVEN_TO);
         }
         is_down
     }
@@ -203,7 +204,7 @@ impl Partition {
                 drop(chunk);
                 self.was_complete |= backlog.end.0 >= source_end;
                 if backlog.end > end || backlog.end.0 >= source_end {
-                    self.retries = Retries::default();
+                    self.retries.reset();
                     self.found().failure = None;
                 }
                 mirror.progress.add(bytes);
@@ -227,7 +228,7 @@ impl Partition {
         let tail = Tail::read(mirror, target).await?;
         // Another mirror may be the one that gets ahead.
         if std::mem::replace(&mut self.end, tail.end) != tail.end {
-            self.retries = Retries::default();
+            self.retries.reset();
         }
         let mut reader =
             Reader::open(mirror, (&target.topic, self.rules.source_id), target.partition, self.since).await?;
@@ -237,7 +238,7 @@ impl Partition {
             if self.lower_since.insert(lower_since.unwrap_or_else(Instant::now)).elapsed() >= LOWER_FOR {
                 bail!(Diverged(why));
             }
-            self.retries = Retries::default();
+            self.retries.reset();
             bail!(why);
         }
         reader.skips_unfit = true;

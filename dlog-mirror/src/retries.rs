@@ -5,13 +5,12 @@ use crate::kafka;
 use dlog_client::{ErrorCode, ErrorReason};
 use dlog_core::copy::Unfit;
 use dlog_format::exit::ExitError;
+use dlog_format::retries::{Pauses, Retries};
 use std::time::Duration;
-use tokio::time::Instant;
 
-const PAUSE_MIN: Duration = Duration::from_millis(100);
-const PAUSE_MAX: Duration = Duration::from_secs(1);
+pub const PAUSES: Pauses = Duration::from_millis(100)..=Duration::from_secs(1);
 /// Long enough for a warning.
-const FORGIVEN_TO: Duration = Duration::from_secs(3);
+pub const FORGIVEN_TO: Duration = Duration::from_secs(3);
 
 /// Whether an error stays until an operator acts.
 pub fn is_permanent(error: &anyhow::Error) -> bool {
@@ -42,39 +41,17 @@ pub fn is_full(error: &anyhow::Error) -> bool {
     error.downcast_ref::<dlog_client::Error>().is_some_and(|error| error.reason() == Some(ErrorReason::TopicFull))
 }
 
-/// The failures since the last success.
-#[derive(Default)]
-pub struct Retries {
-    failing_since: Option<Instant>,
-}
-
-impl Retries {
-    pub fn failing_for(&self) -> Duration {
-        self.failing_since.map_or(Duration::ZERO, |since| since.elapsed())
-    }
-
-    /// Keeps the longest pause, but doesn't count an outage that is over against the patience.
-    pub fn forgive(&mut self) {
-        self.failing_since = self.failing_since.max(Instant::now().checked_sub(FORGIVEN_TO));
-    }
-
-    /// Waits before the next attempt, or returns the error if there is none.
-    pub async fn pause(&mut self, error: anyhow::Error, patience: Duration) -> anyhow::Result<()> {
-        if is_permanent(&error) || self.failing_for() >= patience {
-            return Err(error);
-        }
-        let since = *self.failing_since.get_or_insert_with(Instant::now);
-        tokio::time::sleep((since.elapsed() / 2).clamp(PAUSE_MIN, PAUSE_MAX)).await;
-        Ok(())
-    }
+/// Waits before the next attempt, or returns the error if there is none.
+pub async fn pause(retries: &mut Retries, error: anyhow::Error, patience: Duration) -> anyhow::Result<()> {
+    if is_permanent(&error) { Err(error) } else { retries.pause(error, patience).await }
 }
 
 /// Repeats an attempt for at most `patience`.
 pub async fn retry<T>(patience: Duration, mut attempt: impl AsyncFnMut() -> anyhow::Result<T>) -> anyhow::Result<T> {
-    let mut retries = Retries { failing_since: Some(Instant::now()) };
+    let mut retries = Retries::from_now(PAUSES);
     loop {
         match attempt().await {
-            Err(error) => retries.pause(error, patience).await?,
+            Err(error) if !is_permanent(&error) => retries.pause(error, patience).await?,
             done => return done,
         }
     }

@@ -5,7 +5,7 @@ mod comparison;
 use super::facts::{Difference, Facts, State, Topic};
 use super::once::Report;
 use super::reader::{Digest, Reader, digests};
-use super::retries::Retries;
+use super::retries::{PAUSES, pause};
 use super::verdict::Severity;
 use super::{Mirror, together};
 use anyhow::Context;
@@ -13,6 +13,7 @@ use bytes::Bytes;
 use comparison::Comparison;
 use dlog_client::{BatchStream, CopyTarget, OffsetsQuery};
 use dlog_core::BatchHeader;
+use dlog_format::retries::Retries;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -91,7 +92,7 @@ async fn verify(
     mut comparison: Comparison,
     mut since: Instant,
 ) -> anyhow::Result<(u32, Comparison)> {
-    let (mut retries, mut passes) = (Retries::default(), 0);
+    let (mut retries, mut passes) = (Retries::new(PAUSES), 0);
     // What has replaced a record may lie behind the ends that the first pass saw.
     while passes == 0 || (passes == 1 && comparison.has_doubts()) {
         let before = comparison.next;
@@ -101,9 +102,9 @@ async fn verify(
         };
         since = Instant::now();
         if comparison.next > before {
-            retries = Retries::default();
+            retries.reset();
         }
-        let paused = retries.pause(error, mirror.timeout).await;
+        let paused = pause(&mut retries, error, mirror.timeout).await;
         paused.with_context(|| format!("partition {}", target.partition))?;
     }
     Ok((target.partition, comparison))

@@ -18,6 +18,7 @@ use destination::Destination;
 use dlog_format::cli::signals::StopSignals;
 use dlog_format::cli::sql::ExportArgs;
 use dlog_format::exit::{Exit, ExitError};
+use dlog_format::retries::{Pauses, Retries};
 use dlog_format::show::problem;
 use dlog_format::{out, units};
 use dlog_store::Listed;
@@ -35,8 +36,7 @@ const FILES_AT_ONCE: usize = 2;
 /// How often `--follow` looks for added partitions.
 const PARTITIONS_EVERY: Duration = Duration::from_secs(2);
 /// The first and the longest pause of `--follow` after a failure.
-const RETRY_MIN: Duration = Duration::from_secs(1);
-const RETRY_MAX: Duration = Duration::from_secs(16);
+const PAUSES: Pauses = Duration::from_secs(1)..=Duration::from_secs(16);
 
 /// What the exporters of all partitions share.
 struct Export {
@@ -113,7 +113,7 @@ impl Export {
             let failures = tasks.join_all().await.into_iter().filter_map(Result::err);
             return Ok(failures.fold(Exit::Done, |_, error| problem::tell(&error)));
         }
-        let (mut tasks, mut retry) = (JoinSet::new(), Retry::default());
+        let (mut tasks, mut retry) = (JoinSet::new(), Retry::new());
         loop {
             let count = self.topic.count_partitions().await.map_err(anyhow::Error::from);
             for partition in tasks.len() as u32..retry.after(count).await?.unwrap_or(0) {
@@ -147,10 +147,13 @@ impl Export {
 }
 
 /// The growing pause of `--follow` after failures.
-#[derive(Default)]
-struct Retry(Duration);
+struct Retry(Retries);
 
 impl Retry {
+    fn new() -> Retry {
+        Retry(Retries::new(PAUSES))
+    }
+
     /// Passes on a success, or an error that no retry cures. Otherwise pauses, and returns `None`.
     async fn after<T>(&mut self, result: anyhow::Result<T>) -> anyhow::Result<Option<T>> {
         let is_final = |error: &anyhow::Error| {
@@ -158,13 +161,13 @@ impl Retry {
         };
         match result {
             Err(error) if !is_final(&error) => {
-                self.0 = (2 * self.0).clamp(RETRY_MIN, RETRY_MAX);
-                out::note(format!("warning: trying again in {}: {error:#}", units::show_duration(self.0)));
-                tokio::time::sleep(self.0).await;
+                let pause = self.0.next_pause();
+                out::note(format!("warning: trying again in {:.1}s: {error:#}", pause.as_secs_f64()));
+                tokio::time::sleep(pause).await;
                 Ok(None)
             }
             result => {
-                self.0 = Duration::ZERO;
+                self.0.reset();
                 result.map(Some)
             }
         }

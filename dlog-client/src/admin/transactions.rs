@@ -1,7 +1,7 @@
 //! Operations on transactions, including those of Kafka clients.
 
 use super::Admin;
-use crate::backoff::{Backoff, random_seed};
+use crate::backoff::{backoff, random_seed};
 use crate::client::Retry;
 use crate::connection::Connection;
 use crate::error::Error;
@@ -41,12 +41,12 @@ impl Admin {
     /// `unsafe_refused` if the transaction is committing or committed; otherwise as
     /// [`Admin::describe_transaction`].
     pub async fn abort_transaction(&self, id: &str) -> Result<TransactionDescription, Error> {
-        let (deadline, mut backoff) = (self.client.deadline(), Backoff::new(random_seed()));
+        let (deadline, mut backoff) = (self.client.deadline(), backoff(random_seed()));
         let request = v1::AbortTransactionRequest { transactional_id: id.to_owned() };
         let answer = ask!(self, "aborting the transaction", Retry::Always, transactions_client.abort(request));
         let mut latest = answer?.transaction.unwrap_or_default();
         while latest.state() == TransactionState::Aborting && !deadline.has_passed() {
-            deadline.sleep(backoff.step(None)).await;
+            deadline.sleep(backoff.step()).await;
             // Another Abort could hit the producer's next transaction.
             if let Some(Ok(described)) = deadline.bound(self.describe_transaction(id)).await {
                 latest = described;

@@ -5,19 +5,18 @@ use dlog_client::{BatchStream, Client, Error, ErrorCode, OffsetsQuery, Stage};
 use dlog_core::batch::BatchHeader;
 use dlog_core::error::ErrorDetail;
 use dlog_core::{TopicId, TopicName};
+use dlog_format::retries::{Pauses, Retries};
 use dlog_protocol::v1::log_client::LogClient;
 use dlog_protocol::{Acks, TopicRef, services, status, v1};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
-use tokio::time::Instant;
 use tonic::Request;
 use tonic::transport::Channel;
 
 /// The timeout of one attempt.
 const ATTEMPT: Duration = Duration::from_secs(5);
-/// Pause between two tries.
-const PAUSE: Duration = Duration::from_millis(50);
+const PAUSES: Pauses = Duration::from_millis(50)..=Duration::from_millis(250);
 
 #[derive(Clone, Debug)]
 pub struct Replicas {
@@ -33,24 +32,19 @@ pub struct Replicas {
 /// Retries until a failure has lasted too long.
 pub struct Retry {
     timeout: Duration,
-    failing_since: Option<Instant>,
+    retries: Retries,
 }
 
 impl Retry {
     pub fn new(timeout: Duration) -> Retry {
-        Retry { timeout, failing_since: None }
+        Retry { timeout, retries: Retries::new(PAUSES) }
     }
 
     /// Waits before the next attempt, or returns the error if there is none.
     pub async fn wait(&mut self, error: Error) -> Result<(), Error> {
-        let since = *self.failing_since.get_or_insert_with(Instant::now);
         // A node may not know an added partition yet.
         let is_transient = error.is_retryable() || error.code() == ErrorCode::UnknownPartition;
-        if !is_transient || since.elapsed() >= self.timeout {
-            return Err(error);
-        }
-        tokio::time::sleep(PAUSE).await;
-        Ok(())
+        if is_transient { self.retries.pause(error, self.timeout).await } else { Err(error) }
     }
 }
 

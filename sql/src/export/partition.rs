@@ -70,7 +70,7 @@ impl Exporter {
     }
 
     pub async fn follow(mut self) -> anyhow::Result<Infallible> {
-        let (interval, mut due, mut retry) = (self.export.args.interval, Instant::now(), Retry::default());
+        let (interval, mut due, mut retry) = (self.export.args.interval, Instant::now(), Retry::new());
         let pause = LOOK_EVERY * self.export.topic.partitions.div_ceil(100);
         loop {
             let now = Instant::now();

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use dlog_core::{LogId, Offset};
 use dlog_format::exit::ExitError;
 use dlog_format::out;
+use dlog_format::retries::{Pauses, Retries};
 use dlog_store::ObjectStore;
 use dlog_tier::{Chain, Object, ObjectError, StoreError, Summary, keys};
 use dlog_tools::backup::concurrent;
@@ -14,9 +15,9 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-/// The seconds before a failed request is sent again. A recovery can't be resumed, so it waits out a
-/// short outage.
-const PAUSES: [u64; 7] = [1, 2, 4, 8, 15, 30, 30];
+const PAUSES: Pauses = Duration::from_secs(1)..=Duration::from_secs(30);
+/// A recovery can't be resumed, so it waits out a short outage.
+const PATIENCE: Duration = Duration::from_secs(90);
 
 /// Why a part of an object is of no use. Any other error ends the recovery.
 #[derive(Debug, thiserror::Error)]
@@ -49,13 +50,18 @@ async fn patiently<T, F>(has_worked: bool, request: impl Fn() -> F) -> Result<T,
 where
     F: Future<Output = Result<T, StoreError>>,
 {
-    for seconds in PAUSES {
+    let mut retries = Retries::new(PAUSES);
+    // Only the pauses count, because one request may take longer than the patience.
+    let mut paused = Duration::ZERO;
+    while paused < PATIENCE {
         match request().await {
             Err(StoreError::Busy(_)) => {}
             Err(StoreError::Failed(_)) if has_worked => {}
             result => return result,
         }
-        tokio::time::sleep(Duration::from_secs(seconds)).await;
+        let pause = retries.next_pause().min(PATIENCE - paused);
+        paused += pause;
+        tokio::time::sleep(pause).await;
     }
     request().await
 }
