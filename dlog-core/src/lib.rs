@@ -17,6 +17,7 @@ mod batch_error;
 mod batch_records;
 pub mod batch_runs;
 mod batch_times;
+pub mod byte_rate;
 pub mod codec;
 mod codec_check;
 pub mod compaction;

@@ -21,6 +21,11 @@ impl Pointer {
         steps.split('/').map(Step::new).collect::<Result<_, _>>().map(Pointer)
     }
 
+    /// The name of each level, without its escapes.
+    pub fn names(&self) -> Vec<String> {
+        self.0.iter().map(|step| step.name.clone()).collect()
+    }
+
     /// The JSON that the pointer names in `json`, if that is valid and has it.
     pub fn find<'a>(&self, json: &'a str) -> Option<&'a str> {
         self.0.iter().try_fold(json, |json, step| {

@@ -6,6 +6,7 @@
 use super::connection::Link;
 use super::{Error, Kafka, Route, check, text};
 use bytes::Bytes;
+use dlog_core::byte_rate::ByteRate;
 use dlog_core::limits::MIB;
 use dlog_core::{Offset, ProducerId};
 use kafka_protocol::messages::FetchRequest;
@@ -41,9 +42,7 @@ pub struct Fetcher {
 
 struct Limits {
     memory: Arc<Semaphore>,
-    bytes_per_second: u64,
-    /// When the bytes that were fetched so far are within that rate.
-    paid_at: Mutex<Instant>,
+    rate: Mutex<ByteRate<Instant>>,
 }
 
 struct Wanted {
@@ -67,8 +66,8 @@ pub struct Fetched {
 
 impl Fetcher {
     pub fn new(bytes_per_second: Option<u64>) -> Fetcher {
-        let (memory, paid_at) = (Arc::new(Semaphore::new(MEMORY_BYTES)), Mutex::new(Instant::now()));
-        let limits = Limits { memory, bytes_per_second: bytes_per_second.unwrap_or(u64::MAX), paid_at };
+        let rate = Mutex::new(ByteRate::new(bytes_per_second.unwrap_or(u64::MAX), Instant::now()));
+        let limits = Limits { memory: Arc::new(Semaphore::new(MEMORY_BYTES)), rate };
         Fetcher { loops: Mutex::default(), limits: Arc::new(limits) }
     }
 
@@ -96,11 +95,7 @@ impl Fetcher {
 
 impl Limits {
     async fn keep_rate(&self, bytes: usize, began: Instant) {
-        let paid_at = {
-            let mut paid_at = self.paid_at.lock().expect("no holder panics");
-            *paid_at = began.max(*paid_at) + Duration::from_secs_f64(bytes as f64 / self.bytes_per_second as f64);
-            *paid_at
-        };
+        let paid_at = self.rate.lock().expect("no holder panics").reserve(began, bytes as u64).end;
         if paid_at > Instant::now() {
             sleep_until(paid_at).await;
         }
@@ -120,7 +115,8 @@ fn bytes_of(data: &PartitionData) -> usize {
 impl FetchLoop {
     async fn run(self, mut new: mpsc::UnboundedReceiver<Wanted>) {
         let bytes_max = if self.polls { POLL_BYTES } else { BACKLOG_BYTES };
-        let bytes_max = (bytes_max as u64).min(self.limits.bytes_per_second.div_ceil(4)) as u32;
+        let bytes_per_second = self.limits.rate.lock().expect("no holder panics").bytes_per_second;
+        let bytes_max = (bytes_max as u64).min(bytes_per_second.div_ceil(4)) as u32;
         // Partitions that got nothing stay in front, so each has its turn.
         let mut waiting = Vec::new();
         while !waiting.is_empty() || new.recv_many(&mut waiting, 1).await > 0 {

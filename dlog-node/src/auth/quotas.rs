@@ -1,5 +1,6 @@
 //! Counts the bytes of each user that has a quota.
 
+use dlog_core::byte_rate::ByteRate;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -15,23 +16,24 @@ pub enum Direction {
 
 /// For each user and direction: its rate, and when its bytes so far will have passed at that rate.
 #[derive(Debug, Default)]
-pub(super) struct Quotas(BTreeMap<(String, Direction), (u64, Instant)>);
+pub(super) struct Quotas(BTreeMap<(String, Direction), ByteRate<Instant>>);
 
 impl Quotas {
     /// Counts `bytes` against `rate` bytes a second, which isn't 0. Returns how long the user must
     /// wait.
     pub(super) fn charge(&mut self, key: (String, Direction), rate: u64, bytes: usize, now: Instant) -> Duration {
-        let (old_rate, paid_at) = self.0.entry(key).or_insert((rate, now));
+        let quota = self.0.entry(key).or_insert(ByteRate::new(rate, now));
         // A debt from a quota that was far too low is dropped when the quota changes.
-        let from = if std::mem::replace(old_rate, rate) == rate { now.max(*paid_at) } else { now };
-        *paid_at = from + Duration::from_secs_f64(bytes as f64 / rate as f64);
-        paid_at.duration_since(now).saturating_sub(BURST)
+        if quota.bytes_per_second != rate {
+            *quota = ByteRate::new(rate, now);
+        }
+        quota.reserve(now, bytes as u64).end.duration_since(now).saturating_sub(BURST)
     }
 
     /// Drops the entries without a debt, so that deleted users leave none.
     pub(super) fn forget_idle(&mut self) {
         let now = Instant::now();
-        self.0.retain(|_, (_, paid_at)| *paid_at > now);
+        self.0.retain(|_, quota| quota.busy_until > now);
     }
 }
 

@@ -4,7 +4,6 @@
 //! objects doesn't delay acks. Callers only wait on a channel, so any runtime or thread can call.
 
 mod gate;
-mod rate;
 #[cfg(test)]
 mod tests;
 
@@ -13,12 +12,12 @@ use crate::metrics::Metrics;
 use crate::metrics::tier::Request;
 use anyhow::Context;
 use bytes::Bytes;
+use dlog_core::byte_rate::ByteRate;
 use dlog_core::{ClusterId, NodeId};
 use dlog_protocol::v1::TierCheck;
 use dlog_store::ObjectStore;
 use dlog_tier::{Listed, Store, StoreError, keys};
 use gate::Gate;
-use rate::Rate;
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -28,6 +27,8 @@ use tokio::sync::{Semaphore, oneshot};
 
 /// A verification has less time than other requests, so that health soon notices a store that hangs.
 const VERIFY_WITHIN: Duration = Duration::from_secs(10);
+/// So much unused time counts, so that a reader that pauses briefly still gets the whole rate.
+const RATE_CREDIT: Duration = Duration::from_millis(250);
 /// Smaller transfers, such as probes, don't wait behind large ones for the rate.
 const PAID_BYTES_MIN: u64 = 256;
 /// Reads of ranges that run at once. Each needs a connection or a file.
@@ -44,8 +45,8 @@ pub struct Remote {
     runtime: Mutex<Option<Runtime>>,
     handle: Handle,
     metrics: Arc<Metrics>,
-    upload_rate: Rate,
-    read_rate: Rate,
+    upload_rate: Mutex<ByteRate<Instant>>,
+    read_rate: Mutex<ByteRate<Instant>>,
     reads: Semaphore,
     gate: Mutex<Gate>,
     /// Callers that find the gate closed share one verification.
@@ -89,8 +90,8 @@ impl Remote {
             handle: runtime.handle().clone(),
             runtime: Mutex::new(Some(runtime)),
             metrics,
-            upload_rate: Rate::new(config.rate, Instant::now()),
-            read_rate: Rate::new(config.rate, Instant::now()),
+            upload_rate: Mutex::new(ByteRate::new(config.rate, Instant::now())),
+            read_rate: Mutex::new(ByteRate::new(config.rate, Instant::now())),
             reads: Semaphore::new(READS_MAX),
             gate: Mutex::default(),
             verifying: tokio::sync::Mutex::default(),
@@ -225,15 +226,17 @@ impl Remote {
         gate.check_back_off(Instant::now()).map(|()| gate.is_open())
     }
 
-    async fn pay(&self, rate: &Rate, bytes: u64) -> Result<(), StoreError> {
+    async fn pay(&self, rate: &Mutex<ByteRate<Instant>>, bytes: u64) -> Result<(), StoreError> {
         if bytes < PAID_BYTES_MIN {
             return Ok(());
         }
         let now = Instant::now();
-        match rate.reserve(now, bytes) {
-            begins if begins > now => self.run(async move { tokio::time::sleep_until(begins.into()).await }).await,
-            _ => Ok(()),
+        let earliest = now.checked_sub(RATE_CREDIT).unwrap_or(now);
+        let begins = rate.lock().expect("no holder panics").reserve(earliest, bytes).start;
+        if begins <= now {
+            return Ok(());
         }
+        self.run(async move { tokio::time::sleep_until(begins.into()).await }).await
     }
 
     /// Sends a request, counts it, and tells the gate how it ended.

@@ -42,13 +42,8 @@ impl Conditions {
             match Pointer::new(condition.name()) {
                 Ok(pointer) if holds(condition.test(), Ordering::Equal).is_some() => fields.push(OnField {
                     plain: part(vec![condition.clone()]),
+                    path: pointer.names(),
                     pointer,
-                    path: condition
-                        .name()
-                        .split('/')
-                        .skip(1)
-                        .map(|it| it.replace("~1", "/").replace("~0", "~"))
-                        .collect(),
                     literal: String::from_utf8_lossy(condition.operand()).trim_matches('"').to_owned(),
                     warning: Once::new(),
                     condition,

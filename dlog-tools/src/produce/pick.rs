@@ -2,6 +2,7 @@
 //! line in one pass and keeps nothing else. Building a tree would cost more than all other work on
 //! a line, and even a map of raw values makes this step about 40% slower.
 
+use dlog_core::filter;
 use dlog_format::records::malformed;
 use serde::de::{DeserializeSeed, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -18,21 +19,8 @@ pub struct Pointer {
 
 impl Pointer {
     pub fn new(text: &str) -> Result<Pointer, String> {
-        let bad = |why: &str| format!("{text:?} {why}; a JSON pointer is like /tailnum or /plane/tailnum");
-        let tokens = match text.strip_prefix('/') {
-            None if text.is_empty() => Vec::new(),
-            None => return Err(bad("does not begin with /")),
-            Some(rest) => rest
-                .split('/')
-                .map(|token| {
-                    let plain = token.replace("~0", "").replace("~1", "");
-                    if plain.contains('~') {
-                        return Err(bad("has a ~ that is neither ~0 nor ~1"));
-                    }
-                    Ok(token.replace("~1", "/").replace("~0", "~"))
-                })
-                .collect::<Result<_, _>>()?,
-        };
+        let invalid = |why| format!("{text:?} is not like /tailnum or /plane/tailnum: {why}");
+        let tokens = if text.is_empty() { Vec::new() } else { filter::Pointer::new(text).map_err(invalid)?.names() };
         Ok(Pointer { text: text.to_string(), tokens })
     }
 }
