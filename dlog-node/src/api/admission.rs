@@ -64,16 +64,21 @@ impl From<NotAdmitted> for ErrorDetail {
 ///
 /// # Errors
 /// `batch_too_large`, `invalid_batch` or `unsupported`, always rejected.
-pub fn check_batch(bytes: &[u8], topic: &TopicInfo, may_restore: impl FnOnce() -> bool) -> Result<Origin, ErrorDetail> {
+pub fn check_batch(
+    bytes: &[u8],
+    topic: &TopicInfo,
+    may_restore: impl FnOnce() -> bool,
+) -> Result<(BatchHeader, Origin), ErrorDetail> {
     let max = usize::try_from(topic.settings.max_batch_bytes()).unwrap_or(usize::MAX);
-    let mut header = batch::validate(bytes, BatchLimits::of_topic(max)).map_err(|e| e.to_detail(Stage::Admission))?;
+    let header = batch::validate(bytes, BatchLimits::of_topic(max)).map_err(|e| e.to_detail(Stage::Admission))?;
     let is_restored = header.producer().is_some_and(|producer| producer.is_restore()) && may_restore();
+    let mut as_produced = header;
     if is_restored {
         // It may keep the append time of its first leader.
-        header.attributes.timestamp_type = TimestampType::Create;
+        as_produced.attributes.timestamp_type = TimestampType::Create;
     }
-    header.check_producible().map_err(|e| e.to_detail(Stage::Admission))?;
-    Ok(if is_restored { Origin::Backup } else { Origin::Producer })
+    as_produced.check_producible().map_err(|e| e.to_detail(Stage::Admission))?;
+    Ok((header, if is_restored { Origin::Backup } else { Origin::Producer }))
 }
 
 /// Checks every record of a batch that passed [`check_batch`], so that every reader can decode it.
@@ -85,14 +90,14 @@ pub fn check_batch(bytes: &[u8], topic: &TopicInfo, may_restore: impl FnOnce() -
 /// # Errors
 /// [`NotAdmitted`]; the batch waits for a thread no longer than until `deadline`.
 pub async fn check_records(
+    header: &mut BatchHeader,
     batch: Bytes,
     origin: Origin,
     class: SizeClass,
     deadline: Instant,
 ) -> Result<Bytes, NotAdmitted> {
-    let header = BatchHeader::decode(&batch).map_err(NotAdmitted::Invalid)?;
-    match LANES.check(header, &batch, class, deadline).await {
-        Ok(greatest) => Ok(with_greatest(&header, batch, greatest)),
+    match LANES.check(*header, &batch, class, deadline).await {
+        Ok(greatest) => Ok(with_greatest(header, batch, greatest)),
         Err(NotAdmitted::Invalid(_)) if origin == Origin::Backup => Ok(batch),
         Err(error) => Err(error),
     }
@@ -100,32 +105,39 @@ pub async fn check_records(
 
 /// As [`check_records`] for a table. Also returns the hashes of the keys.
 pub(super) async fn check_table_records(
+    header: &mut BatchHeader,
     batch: Bytes,
     rule: KeyRule,
     class: SizeClass,
     deadline: Instant,
 ) -> Result<(Bytes, Vec<u32>), NotAdmitted> {
-    let header = BatchHeader::decode(&batch).map_err(NotAdmitted::Invalid)?;
     let check =
         move |header: &BatchHeader, batch: &[u8], memory_max| rule.check_records(header, batch, class, memory_max);
-    let (greatest, keys) = LANES.check_with(check, header, &batch, class, deadline).await?;
-    Ok((with_greatest(&header, batch, greatest), keys.map_err(NotAdmitted::Key)?))
+    let (greatest, keys) = LANES.check_with(check, *header, &batch, class, deadline).await?;
+    Ok((with_greatest(header, batch, greatest), keys.map_err(NotAdmitted::Key)?))
 }
 
 /// Compresses a checked batch, unless its producer has done so or it gains nothing.
-pub(super) async fn compress(batch: Bytes, codec: Codec, deadline: Instant) -> Result<Bytes, NotAdmitted> {
-    if codec == Codec::None || batch.len() < COMPRESSED_FROM_BYTES {
-        return Ok(batch);
-    }
-    let header = BatchHeader::decode(&batch).map_err(NotAdmitted::Invalid)?;
-    if header.codec() != Codec::None {
+pub(super) async fn compress(
+    header: BatchHeader,
+    batch: Bytes,
+    codec: Codec,
+    deadline: Instant,
+) -> Result<Bytes, NotAdmitted> {
+    if codec == Codec::None || batch.len() < COMPRESSED_FROM_BYTES || header.codec() != Codec::None {
         return Ok(batch);
     }
     Ok(LANES.compress(header, &batch, codec, deadline).await?.unwrap_or(batch))
 }
 
-fn with_greatest(header: &BatchHeader, batch: Bytes, greatest: TimestampMs) -> Bytes {
-    if greatest == header.max_timestamp { batch } else { batch::stamp_max_timestamp(&batch, greatest) }
+/// Keeps `header` equal to that of the batch, since compression writes it again.
+fn with_greatest(header: &mut BatchHeader, batch: Bytes, greatest: TimestampMs) -> Bytes {
+    if greatest == header.max_timestamp {
+        return batch;
+    }
+    let repaired = batch::stamp_max_timestamp(&batch, greatest);
+    *header = BatchHeader::decode(&repaired).expect("only its time and checksum have changed");
+    repaired
 }
 
 #[cfg(test)]
@@ -142,17 +154,25 @@ mod tests {
         builder.build().expect("one record")
     }
 
+    fn origin_of(bytes: &[u8], topic: &TopicInfo, may_restore: impl FnOnce() -> bool) -> Result<Origin, ErrorDetail> {
+        check_batch(bytes, topic, may_restore).map(|(_, origin)| origin)
+    }
+
+    fn header(batch: &[u8]) -> BatchHeader {
+        BatchHeader::decode(batch).expect("a batch")
+    }
+
     #[test]
     fn batches_are_checked() {
         let catalogue = catalogue();
         let topic = catalogue.topic_by_name("a").expect("made");
         let good = batch(100);
-        assert_eq!(check_batch(&good, topic, || true), Ok(Origin::Producer));
-        let code = |bytes: &[u8]| check_batch(bytes, topic, || true).expect_err("refused").code;
+        assert_eq!(origin_of(&good, topic, || true), Ok(Origin::Producer));
+        let code = |bytes: &[u8]| origin_of(bytes, topic, || true).expect_err("refused").code;
         assert_eq!(code(&[]), ErrorCode::InvalidBatch, "empty");
         assert_eq!(code(&good[..good.len() - 1]), ErrorCode::InvalidBatch, "cut");
         let largest = batch(1_048_516);
-        assert_eq!((largest.len(), check_batch(&largest, topic, || true)), (1_048_588, Ok(Origin::Producer)));
+        assert_eq!((largest.len(), origin_of(&largest, topic, || true)), (1_048_588, Ok(Origin::Producer)));
         assert_eq!(code(&batch(1_048_517)), ErrorCode::BatchTooLarge, "the default limit is Kafka's");
         let mut damaged = good.to_vec();
         *damaged.last_mut().expect("not empty") ^= 1;
@@ -168,13 +188,16 @@ mod tests {
             bytes[22] |= bit;
             let crc = crc_of(&bytes);
             bytes[17..21].copy_from_slice(&crc.to_be_bytes());
-            let error = check_batch(&bytes, topic, || true).expect_err("an append time, transactional or control");
+            let error = origin_of(&bytes, topic, || true).expect_err("an append time, transactional or control");
             assert!(matches!(error.code, ErrorCode::Unsupported | ErrorCode::InvalidBatch), "{error}");
         }
     }
 
     async fn admitted(batch: &Bytes, origin: Origin) -> Result<Bytes, ErrorDetail> {
-        Ok(check_records(batch.clone(), origin, SizeClass::Standard, Instant::now() + Duration::from_secs(60)).await?)
+        let (mut known, deadline) = (header(batch), Instant::now() + Duration::from_secs(60));
+        let stored = check_records(&mut known, batch.clone(), origin, SizeClass::Standard, deadline).await?;
+        assert_eq!(known, header(&stored));
+        Ok(stored)
     }
 
     #[tokio::test]
@@ -197,7 +220,7 @@ mod tests {
             [(i64::MAX, true, Origin::Backup), (i64::MAX, false, Origin::Producer), (7, true, Origin::Producer)]
         {
             let producer = batch::ProducerSequence { id: ProducerId(id), epoch: 0, base_sequence: 0 };
-            assert_eq!(check_batch(&batch::stamp_producer(&batch(1), producer), topic, || may_restore), Ok(origin));
+            assert_eq!(origin_of(&batch::stamp_producer(&batch(1), producer), topic, || may_restore), Ok(origin));
         }
     }
 
@@ -226,12 +249,16 @@ mod tests {
             builder.build().expect("one record")
         };
         for codec in Codec::ALL {
-            let stored = compress(sent_with(Codec::None, 9000), codec, deadline).await.expect("in time");
+            let sent = sent_with(Codec::None, 9000);
+            let stored = compress(header(&sent), sent, codec, deadline).await.expect("in time");
             assert_eq!(stored, sent_with(codec, 9000));
         }
         for (codec, bytes, why) in [(Codec::Lz4, 90_000, "compressed"), (Codec::None, 9 << 20, "the ratio")] {
             let sent = sent_with(codec, bytes);
-            assert!(compress(sent.clone(), Codec::Zstd, deadline).await.expect("in time") == sent, "{why}");
+            assert!(
+                compress(header(&sent), sent.clone(), Codec::Zstd, deadline).await.expect("in time") == sent,
+                "{why}"
+            );
         }
     }
 

@@ -118,25 +118,35 @@ impl Checked {
     pub async fn admit(
         &mut self,
         context: &NodeContext,
+        mut header: BatchHeader,
         batch: Bytes,
         deadline: Instant,
     ) -> Result<Bytes, NotAdmitted> {
-        let batch = self.check_records(batch, deadline).await.inspect_err(|error| {
+        let batch = self.check_records(&mut header, batch, deadline).await.inspect_err(|error| {
             if let Some(bytes) = error.needed_bytes()
                 && let Some(topic) = context.catalogue().topic(self.topic)
             {
                 context.note_oversized(topic, bytes);
             }
         })?;
-        if self.origin == Origin::Backup { Ok(batch) } else { admission::compress(batch, self.codec, deadline).await }
+        if self.origin == Origin::Backup {
+            Ok(batch)
+        } else {
+            admission::compress(header, batch, self.codec, deadline).await
+        }
     }
 
     /// Runs [`admission::check_records`]. For a table, it also checks the keys.
-    async fn check_records(&mut self, batch: Bytes, deadline: Instant) -> Result<Bytes, NotAdmitted> {
+    async fn check_records(
+        &mut self,
+        header: &mut BatchHeader,
+        batch: Bytes,
+        deadline: Instant,
+    ) -> Result<Bytes, NotAdmitted> {
         let Some(rule) = self.rule.filter(|_| self.origin == Origin::Producer) else {
-            return admission::check_records(batch, self.origin, self.class, deadline).await;
+            return admission::check_records(header, batch, self.origin, self.class, deadline).await;
         };
-        let (batch, keys) = admission::check_table_records(batch, rule, self.class, deadline).await?;
+        let (batch, keys) = admission::check_table_records(header, batch, rule, self.class, deadline).await?;
         self.keys = Some(keys.into());
         Ok(batch)
     }
@@ -178,12 +188,12 @@ pub async fn submit(
     caller: &Caller,
     mut submission: Submission,
 ) -> Result<Submitted, AppendError> {
-    let mut checked = check(context, caller, &submission)?;
+    let (mut checked, header) = check(context, caller, &submission)?;
     let log = Some(checked.log);
     let refused = |error| AppendError { log, error };
     let bytes = submission.batch.len().max(REQUEST_BYTES_MIN);
     let in_flight = reserve_in_flight(connection, bytes, submission.deadline).await.map_err(refused)?;
-    let admitted = checked.admit(context, submission.batch, submission.deadline).await;
+    let admitted = checked.admit(context, header, submission.batch, submission.deadline).await;
     submission.batch = admitted.map_err(|error| refused(error.into()))?;
     hand_over(context, submission, checked, Some(in_flight), None).map_err(refused)
 }
@@ -193,7 +203,11 @@ pub async fn submit(
 ///
 /// # Errors
 /// The reason for the refusal, with outcome rejected.
-pub fn check(context: &NodeContext, caller: &Caller, submission: &Submission) -> Result<Checked, AppendError> {
+pub fn check(
+    context: &NodeContext,
+    caller: &Caller,
+    submission: &Submission,
+) -> Result<(Checked, BatchHeader), AppendError> {
     let catalogue = context.catalogue();
     let topic = lookup::topic_for(caller, Operation::Write, &catalogue, &submission.topic)?;
     let log = lookup::partition(&catalogue, topic, submission.partition)?.log;
@@ -206,14 +220,17 @@ pub fn check(context: &NodeContext, caller: &Caller, submission: &Submission) ->
     }
     let may_restore =
         || context.auth.is_open() || caller.has(Permission::topic(Operation::AlterConfigs, topic.name.as_str()));
-    let origin = admission::check_batch(&submission.batch, topic, may_restore);
-    let origin = origin.inspect_err(|_| context.note_oversized(topic, submission.batch.len())).map_err(refused)?;
-    check_producer(&catalogue, topic, &submission.batch).map_err(refused)?;
-    check_transaction(context, caller, submission).map_err(refused)?;
+    let checked = admission::check_batch(&submission.batch, topic, may_restore);
+    let (header, origin) =
+        checked.inspect_err(|_| context.note_oversized(topic, submission.batch.len())).map_err(refused)?;
+    check_producer(&catalogue, topic, &header).map_err(refused)?;
+    if header.is_transactional() {
+        check_transaction(context, caller, submission).map_err(refused)?;
+    }
     caller.charge(Direction::Produce, submission.batch.len());
     let append_time = (topic.settings.timestamp_type() == TimestampType::Append).then(wall_clock);
     let rule = lookup::key_rule(topic, submission.partition);
-    Ok(Checked { append_time, rule, ..Checked::new(&catalogue, topic, log, origin) })
+    Ok((Checked { append_time, rule, ..Checked::new(&catalogue, topic, log, origin) }, header))
 }
 
 /// Passes a batch to its shard that a node has built itself. Only the hard limits apply to it.
@@ -227,10 +244,10 @@ pub(super) async fn submit_own(
     let catalogue = context.catalogue();
     let log = lookup::partition(&catalogue, topic, partition)?.log;
     check_leader(context, &catalogue, log)?;
-    dlog_core::batch::validate_records(&batch).map_err(|error| invalid_argument(error.to_string()))?;
+    let header = dlog_core::batch::validate_records(&batch).map_err(|error| invalid_argument(error.to_string()))?;
     let append_time = (topic.settings.timestamp_type() == TimestampType::Append).then(wall_clock);
     let checked = Checked { append_time, ..Checked::new(&catalogue, topic, log, Origin::Producer) };
-    let batch = admission::compress(batch, checked.codec, deadline).await?;
+    let batch = admission::compress(header, batch, checked.codec, deadline).await?;
     let topic = TopicRef::Id(topic.topic);
     let submission = Submission { topic, partition, batch, acks: Acks::Quorum, transaction: None, deadline };
     hand_over(context, submission, checked, None, None)
@@ -248,8 +265,8 @@ pub(super) fn check_leader(context: &NodeContext, catalogue: &Catalogue, log: Lo
 
 /// Refuses a producer that may come from the cluster that the topic was copied from. No client retries
 /// after this error; after `unknown_producer_id` they would, with the same id.
-fn check_producer(catalogue: &Catalogue, topic: &TopicInfo, batch: &[u8]) -> Result<(), ErrorDetail> {
-    let producer = BatchHeader::decode(batch).ok().and_then(|header| header.producer());
+fn check_producer(catalogue: &Catalogue, topic: &TopicInfo, header: &BatchHeader) -> Result<(), ErrorDetail> {
+    let producer = header.producer();
     let Some(producer) = producer.filter(|producer| catalogue.is_ambiguous(producer.id, topic)) else { return Ok(()) };
     let text = format!(
         "restart this producer: {} was copied from another cluster, and its id {} may be of that one",
@@ -260,9 +277,6 @@ fn check_producer(catalogue: &Catalogue, topic: &TopicInfo, batch: &[u8]) -> Res
 
 /// Checks that a transactional batch names an id that the caller may use.
 fn check_transaction(context: &NodeContext, caller: &Caller, submission: &Submission) -> Result<(), ErrorDetail> {
-    if !BatchHeader::decode(&submission.batch).is_ok_and(|header| header.is_transactional()) {
-        return Ok(());
-    }
     let Some(transaction) = &submission.transaction else {
         let text = "the batch is part of a transaction, and the request names no transactional id";
         return Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Admission, text));

@@ -57,7 +57,8 @@ pub async fn append(
             let text = "a batch above 8 MiB needs a max.batch.bytes above that, set after the upgrade to 0.6";
             return Err(ErrorDetail::rejected(ErrorCode::BatchTooLarge, Stage::Admission, text));
         }
-        *batch = checked.admit(context, batch.clone(), deadline).await?;
+        let header = batch::BatchHeader::decode(batch).expect("`place` has validated it");
+        *batch = checked.admit(context, header, batch.clone(), deadline).await?;
     }
     // All are queued before the first wait, so that they share a sync.
     let submitted = Vec::from_iter(batches.into_iter().map(|(after, batch)| {

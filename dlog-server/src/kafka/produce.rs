@@ -199,7 +199,7 @@ async fn send(broker: &Broker, order: &Order, version: i16, mut submission: Subm
         }
         Part { log, producer, ..Part::refused(refusal) }
     };
-    let mut checked = match check(broker.context(), &broker.caller, &submission) {
+    let (mut checked, header) = match check(broker.context(), &broker.caller, &submission) {
         Ok(checked) => checked,
         Err(AppendError { log, error }) => {
             let mut refusal = Refusal::of(broker, log, &error);
@@ -215,7 +215,7 @@ async fn send(broker: &Broker, order: &Order, version: i16, mut submission: Subm
     let (log, deadline) = (checked.log, submission.deadline.max(Instant::now() + CHECK_WAIT_MIN));
     checked.origin = Origin::Producer;
     submission.batch = match checked
-        .admit(broker.context(), submission.batch, deadline)
+        .admit(broker.context(), header, submission.batch, deadline)
         .await
         .inspect_err(|error| warn_of_key(broker, error))
     {

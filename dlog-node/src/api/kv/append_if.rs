@@ -29,9 +29,9 @@ pub async fn append_if(
     if is_on_key {
         find(context, caller, &submission.topic, |_| submission.partition.0).await?;
     }
-    let mut checked = check(context, caller, &submission).map_err(|refusal| refusal.error)?;
+    let (mut checked, header) = check(context, caller, &submission).map_err(|refusal| refusal.error)?;
     checked.origin = Origin::Producer;
-    let admitted = checked.admit(context, submission.batch.clone(), decide_by).await?;
+    let admitted = checked.admit(context, header, submission.batch.clone(), decide_by).await?;
     let key = is_on_key.then(|| only_key(&submission.batch)).transpose()?;
     submission.batch = admitted;
     let mut write = ConditionalWrite::new(condition, key.as_deref(), is_retry);
