@@ -3,6 +3,7 @@
 
 mod completions;
 mod dev;
+mod help;
 mod hints;
 mod inspect;
 mod leading_flags;
@@ -135,7 +136,8 @@ impl Cli {
     pub fn read(args: impl IntoIterator<Item = OsString>) -> Result<Cli, clap::Error> {
         let mut tree = Cli::command();
         let args = leading_flags::reorder(&tree, args);
-        let matches = variables::read(Cli::command, &args).map_err(|error| hints::explain(error, &tree, &args))?;
+        let matches = variables::read(|| help::with_headings(Cli::command()), &args)
+            .map_err(|error| hints::explain(error, &tree, &args))?;
         let mut cli = Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut tree))?;
         if let (Command::Serve(serve), Some((_, matches))) = (&mut cli.command, matches.subcommand()) {
             serve.places = Sources(variables::places(matches));

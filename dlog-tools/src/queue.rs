@@ -40,9 +40,11 @@ pub enum QueueCommand {
     Work(work::WorkArgs),
     /// Lock jobs, and print each as a line of JSON with its receipt
     Take(jobs::TakeArgs),
-    /// Finish jobs, so that they never come again
+    /// Acknowledge jobs, so that they are not redelivered
+    #[command(visible_alias = "ack")]
     Accept(jobs::Receipts),
-    /// Unlock jobs, so that they come again after a delay
+    /// Unlock jobs, so that they are redelivered after a delay
+    #[command(visible_alias = "nack")]
     Release {
         #[command(flatten)]
         receipts: jobs::Receipts,
@@ -50,7 +52,7 @@ pub enum QueueCommand {
         #[arg(long, value_name = "DURATION", value_parser = units::duration)]
         delay: Option<Duration>,
     },
-    /// Declare jobs dead, so that they come again only by `retry`
+    /// Declare jobs dead, so that only `retry` redelivers them
     Reject {
         #[command(flatten)]
         receipts: jobs::Receipts,

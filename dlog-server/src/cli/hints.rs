@@ -21,6 +21,11 @@ const HINTS: &[(&[&str], &str)] = &[
         "`dlog produce TOPIC`, with one record per line",
     ),
     (&["sub", "subscribe", "get", "read", "cat", "topic consume", "-C"], "`dlog consume TOPIC`"),
+    (&["backup", "restore", "snapshot"], "`dlog cluster backup DIR` or `dlog cluster restore DIR`"),
+    (
+        &["acl", "acls", "quota", "quotas"],
+        "`dlog user list`; the other commands for users change their ACLs and quotas",
+    ),
     (&["tail", "watch"], "`dlog consume TOPIC --from -10 --follow`"),
     (&["start", "run", "up", "server"], "`dlog dev` for a local test cluster, or `dlog serve` for one node"),
     (&["-b", "--broker", "--brokers", "--bootstrap-server", "--endpoints", "--host", "--url"], "-s HOST:PORT"),

@@ -130,9 +130,8 @@ const UNSAFE: [&str; 4] =
 /// The commands that `--help` lists, from these words on.
 fn commands(words: &[&str]) -> Vec<String> {
     let help = Verb::new("", words).args(["--help"]).ok();
-    let listed = help.text().lines().skip_while(|line| *line != "Commands:").skip(1);
-    let names =
-        listed.take_while(|line| !line.is_empty()).filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+    let lists = help.text().split("\n\n").filter_map(|section| Some(section.split_once("ommands:\n")?.1));
+    let names = lists.flat_map(str::lines).filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
     let names = Vec::from_iter(names.filter(|name| !["", "help"].contains(name)));
     match words {
         _ if names.is_empty() => vec![words.join(" ")],
