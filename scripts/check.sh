@@ -36,6 +36,6 @@ else
     cargo fmt --all --check
     cargo clippy --workspace --all-targets --locked --quiet -- -D warnings
     for crate in dlog-tidy dlog-core dlog-replication dlog-groups dlog-tier dlog-consensus; do test_crate $crate; done
-    make --no-print-directory sim-many N=20
+    make --no-print-directory sim N=20
 fi
 echo "check: passed after $SECONDS s" >&2

@@ -11,9 +11,17 @@ installing() {
     step packages scripts/install-test.sh --packages
 }
 
+# Other builds link a RocksDB that is quick to compile.
+state_store() {
+    local full
+    full=$(scripts/rocksdb.sh --full) || return
+    ROCKSDB_LIB_DIR=$full ROCKSDB_STATIC=1 CARGO_PROFILE_DEV_OPT_LEVEL=0 nice -n 19 cargo test --locked \
+        --target-dir "${CARGO_TARGET_DIR:-target}/full-rocksdb" -p dlog-storage --features rocksdb --lib state_store
+}
+
 compiling() {
     step "client crates" nice -n 19 scripts/crates-test.sh
-    step "state store" nice -n 19 make state-store
+    step "state store" state_store
     step mutants nice -n 19 make mutants GATE=--short
 }
 

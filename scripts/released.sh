@@ -5,7 +5,7 @@
 #   scripts/released.sh [VERSION]     default: the last release
 #   scripts/released.sh --all         compiles each release that `make release-check` runs, and prints nothing
 #
-# With RELEASED_PROFILE=perf it is optimised, for `dlog-bench cluster --against`.
+# With RELEASED_PROFILE=perf it is optimised, for `dlog-bench --against`.
 #
 # Where the clone doesn't have that commit it says so and prints nothing: then those tests are skipped.
 set -euo pipefail

@@ -37,17 +37,18 @@ jobs:
               micromamba create -y -q -p /opt/karapace -c conda-forge python=3.12 pip
               export DLOG_KARAPACE=/opt/karapace/bin/python
               $DLOG_KARAPACE -m pip install git+https://github.com/Aiven-Open/karapace@6.2.0
-          - target: sim-many
+          - target: sim
             # Each run has other seeds.
             with: N=10000 SEED=${{ github.run_id }}0000
           - target: fuzz
             with: DLOG_FUZZ_SEED=${{ github.run_id }}
           - target: lifecycle
           - target: mutants
-          # This includes the tests of `make slow` and `make chaos`.
+          # This includes the slow tests, and those of `make chaos`.
           - target: full
           - target: soak
-          - target: tiering
+          - target: bench
+            with: SUITE=tiering
             conda: nodejs
           - target: install-test
           - target: fresh-machine

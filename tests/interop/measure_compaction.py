@@ -1,4 +1,4 @@
-"""Measures key compaction on three nodes, beside the cleaner of one Kafka broker: `make bench-compaction`.
+"""Measures key compaction on three nodes, beside the cleaner of one Kafka broker: `make bench SUITE=compaction`.
 
 Each key is written twice, in a scattered order, in records of 100 bytes. So half of the log survives a pass.
 """

@@ -1,4 +1,4 @@
-"""Measures `dlog mirror run` beside MirrorMaker 2: `make bench-mirror`.
+"""Measures `dlog mirror run` beside MirrorMaker 2: `make bench SUITE=mirror`.
 
 Both copy records of 1 KiB in six partitions from one Kafka broker to one new node.
 """

@@ -1,4 +1,4 @@
-"""Measures tables beside etcd and NATS KV, and the rebuild of an index: `make bench-kv`.
+"""Measures tables beside etcd and NATS KV, and the rebuild of an index: `make bench SUITE=kv`.
 
 The comparison needs `go`, `etcd` and `nats-server` on the PATH.
 """

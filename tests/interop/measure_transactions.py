@@ -1,4 +1,4 @@
-"""Measures transactions on three nodes and on three Kafka brokers: `make bench-transactions`.
+"""Measures transactions on three nodes and on three Kafka brokers: `make bench SUITE=transactions`.
 
 A transaction has 10 records of 100 bytes in 3 partitions with 3 replicas. The clients have their default settings.
 """

@@ -1,11 +1,10 @@
-//! The suite `cluster`: three real nodes on this machine, under loads from `dlog bench`.
+//! Three real nodes on this machine, under loads from `dlog bench`.
 
 mod brokers;
 mod events;
 mod growth;
 mod loads;
 mod pairs;
-mod peers;
 mod pipeline;
 mod programs;
 mod rows;
@@ -22,9 +21,6 @@ use crate::{Bench, Part, Result};
 use dlog_cluster_tests::{Cluster, usage};
 use serde_json::Value;
 use std::path::Path;
-
-/// The part that other systems are compared with.
-pub const LOADS: &str = "loads";
 
 pub const PARTS: &[Part] = &[
     Part {
@@ -88,7 +84,12 @@ pub const PARTS: &[Part] = &[
         rounds: 3,
         run: |bench, samples| each_round(bench, samples, pairs::tls),
     },
-    Part { name: LOADS, about: "latency and throughput against the raw disk and --peers", rounds: 3, run: with_peers },
+    Part {
+        name: "loads",
+        about: "latency and throughput against the raw disk",
+        rounds: 3,
+        run: |bench, samples| each_round(bench, samples, loads::measure),
+    },
 ];
 
 /// The parts that replace all others if `--against` is given.
@@ -145,17 +146,6 @@ fn each_round(
 
 fn other_binary<'a>(bench: &Bench<'a>) -> Result<&'a Path> {
     Ok(bench.options.against.as_deref().filter(|other| other.is_file()).ok_or("--against must name a dlog binary")?)
-}
-
-fn with_peers(bench: &Bench, samples: &mut Samples) -> Result<()> {
-    each_round(bench, samples, loads::measure)?;
-    if let Some(command) = &bench.options.peers
-        && let Err(error) = peers::measure(&bench.scratch()?, command, samples)
-    {
-        // dlog's own results are still worth writing.
-        eprintln!("warning: rows of other systems are missing: {error}");
-    }
-    Ok(())
 }
 
 /// Waits until earlier writes are on disk, and a moment longer.

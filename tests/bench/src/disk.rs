@@ -1,4 +1,4 @@
-//! The raw disk: plain writes with `fdatasync`, which both suites compare dlog with.
+//! The raw disk: plain writes with `fdatasync`, which dlog is compared with.
 
 use crate::samples::median;
 use crate::scratch::Scratch;
@@ -13,7 +13,6 @@ use std::time::{Duration, Instant};
 /// The state of a file's blocks before the measured writes. It changes what a sync costs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Layout {
-    Growing,
     /// Reserved with `fallocate`, but never written.
     Allocated,
     Overwritten,
@@ -96,7 +95,6 @@ impl Writers<'_> {
         let path = self.scratch.path(&format!("raw-{:?}-{bytes}-{writer}", self.layout));
         let file = File::options().write(true).create(true).truncate(self.layout != Layout::Overwritten).open(path)?;
         match self.layout {
-            Layout::Growing => {}
             Layout::Allocated => rustix::fs::fallocate(&file, FallocateFlags::empty(), 0, bytes as u64)?,
             Layout::Overwritten => {
                 let zeros = vec![0; MIB];

@@ -6,11 +6,6 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-/// Index of the sectors written in `/sys/dev/block/DEVICE/stat`.
-const SECTORS_WRITTEN_FIELD: usize = 6;
-/// The kernel counts sectors of this size, whatever the device uses.
-const SECTOR_BYTES: u64 = 512;
-
 /// Lines of a list in Markdown. `folder` is on the measured disk.
 pub fn describe(folder: impl AsRef<Path>, scale: Scale) -> Result<String> {
     let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
@@ -32,12 +27,6 @@ pub fn describe(folder: impl AsRef<Path>, scale: Scale) -> Result<String> {
          - Version: dlog {}, {profile}\n",
         env!("CARGO_PKG_VERSION")
     ))
-}
-
-/// The bytes that all processes have written to the device of `folder`, if the kernel counts them.
-pub fn device_bytes_written(folder: &Path) -> Option<u64> {
-    let stat = fs::read_to_string(format!("/sys/dev/block/{}/stat", device(folder).ok()?)).ok()?;
-    Some(stat.split_whitespace().nth(SECTORS_WRITTEN_FIELD)?.parse::<u64>().ok()? * SECTOR_BYTES)
 }
 
 /// The device number as `MAJOR:MINOR`.

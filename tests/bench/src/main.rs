@@ -1,4 +1,4 @@
-//! The benchmark harness. Each *part* of a suite adds samples for some rounds, and the suite's rows
+//! The benchmark harness. Each *part* adds samples for some rounds, and rows
 //! turn the samples into the tables of a page. Loads on a cluster come from `dlog bench`.
 
 mod chart;
@@ -9,11 +9,9 @@ mod report;
 mod samples;
 mod scale;
 mod scratch;
-mod storage;
 
 use clap::error::ErrorKind;
-use clap::{CommandFactory, Parser, ValueEnum};
-use report::Table;
+use clap::{CommandFactory, Parser};
 use samples::Samples;
 use scale::Scale;
 use scratch::Scratch;
@@ -27,24 +25,17 @@ type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 #[derive(Parser)]
 #[command(name = "dlog-bench", after_help = list_parts())]
 struct Options {
-    suite: Suite,
     /// Run only these parts, separated by commas
     #[arg(long, value_name = "PARTS", value_delimiter = ',')]
     only: Vec<String>,
     /// Only compare the cluster's speed and CPU time with those of another dlog binary
-    #[arg(long, value_name = "DLOG", conflicts_with = "peers")]
+    #[arg(long, value_name = "DLOG")]
     against: Option<PathBuf>,
-    /// A shell command that measures other systems, as described in docs/developers/benchmarks.md
-    #[arg(long, value_name = "COMMAND")]
-    peers: Option<String>,
     /// Repeat each part this often [default: as listed below]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     rounds: Option<u16>,
-    /// Open 10 GiB of logs instead of 1 GiB in the part `recovery`; needs 12 GiB of disk
-    #[arg(long)]
-    long: bool,
     /// Run one short round to check the harness itself; the figures are meaningless
-    #[arg(long, conflicts_with = "long")]
+    #[arg(long)]
     tiny: bool,
     /// A folder on the disk to measure [default: next to this program]
     #[arg(long, value_name = "FOLDER", env = "DLOG_BENCH_DIR")]
@@ -52,14 +43,6 @@ struct Options {
     /// Also replace the section "Results" of this page, and draw the chart beside it
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
-}
-
-#[derive(Clone, Copy, PartialEq, ValueEnum)]
-enum Suite {
-    /// Three nodes on this machine
-    Cluster,
-    /// The storage engine, without network and replication
-    Storage,
 }
 
 /// Measurements that share their setup, and can be selected with `--only`.
@@ -88,44 +71,19 @@ impl Bench<'_> {
 
 impl Options {
     fn parts(&self) -> Result<Vec<&'static Part>> {
-        let all = match self.suite {
-            Suite::Cluster if self.against.is_some() => cluster::AGAINST,
-            Suite::Cluster => cluster::PARTS,
-            Suite::Storage if self.against.is_none() && self.peers.is_none() => storage::PARTS,
-            Suite::Storage => return Err("--against and --peers apply only to the suite `cluster`".into()),
-        };
+        let all = if self.against.is_some() { cluster::AGAINST } else { cluster::PARTS };
         if let Some(unknown) = self.only.iter().find(|name| all.iter().all(|part| part.name != **name)) {
-            return Err(format!("this suite has no part `{unknown}`; --help lists the parts").into());
+            return Err(format!("there is no part `{unknown}`; --help lists the parts").into());
         }
         let is_selected = |part: &&Part| self.only.is_empty() || self.only.iter().any(|name| name == part.name);
-        let parts: Vec<&Part> = all.iter().filter(is_selected).collect();
-        if self.peers.is_some() && parts.iter().all(|part| part.name != cluster::LOADS) {
-            return Err(format!("--peers needs the part `{}`", cluster::LOADS).into());
-        }
-        Ok(parts)
-    }
-
-    fn scale(&self) -> Scale {
-        match (self.tiny, self.long) {
-            (true, _) => Scale::Tiny,
-            (_, true) => Scale::Long,
-            _ => Scale::Usual,
-        }
-    }
-
-    fn tables(&self) -> Vec<Table> {
-        match self.suite {
-            Suite::Cluster => cluster::tables(),
-            Suite::Storage => storage::tables(self.scale()),
-        }
+        Ok(all.iter().filter(is_selected).collect())
     }
 }
 
 fn list_parts() -> String {
     let line = |part: &Part| format!("  {:<10}{} ({} rounds)\n", part.name, part.about, part.rounds);
-    let [cluster, against, storage] =
-        [cluster::PARTS, cluster::AGAINST, storage::PARTS].map(|parts| String::from_iter(parts.iter().map(line)));
-    format!("Parts of `cluster`:\n{cluster}\nWith --against:\n{against}\nParts of `storage`:\n{storage}")
+    let [cluster, against] = [cluster::PARTS, cluster::AGAINST].map(|parts| String::from_iter(parts.iter().map(line)));
+    format!("Parts:\n{cluster}\nWith --against:\n{against}")
 }
 
 fn main() -> ExitCode {
@@ -141,7 +99,7 @@ fn main() -> ExitCode {
 }
 
 fn run(options: &Options, parts: &[&Part]) -> Result<()> {
-    let mut bench = Bench { options, scale: options.scale(), rounds: 0 };
+    let mut bench = Bench { options, scale: if options.tiny { Scale::Tiny } else { Scale::Usual }, rounds: 0 };
     let machine = machine::describe(bench.scratch()?.path(""), bench.scale)?;
     let (mut samples, mut rounds, mut results) = (Samples::default(), Vec::new(), String::new());
     for part in parts {
@@ -150,15 +108,10 @@ fn run(options: &Options, parts: &[&Part]) -> Result<()> {
         (part.run)(&bench, &mut samples)?;
         rounds.push(format!("{} {}", part.name, bench.rounds));
         let conditions = format!("{machine}- Rounds: {}\n", rounds.join(", "));
-        results = report::results(&conditions, &options.tables(), &samples);
+        results = report::results(&conditions, &cluster::tables(), &samples);
         // Written after each part, so that a later failure doesn't lose the earlier results.
         if let Some(page) = &options.out {
-            let published = match options.suite {
-                Suite::Cluster => {
-                    report::without_targets(&report::results(&conditions, &cluster::published(), &samples))
-                }
-                Suite::Storage => results.clone(),
-            };
+            let published = report::without_targets(&report::results(&conditions, &cluster::published(), &samples));
             report::update_page(page, &published)?;
             if let Some(chart) = chart::draw(&cluster::chart(), &samples) {
                 std::fs::write(page.with_extension("svg"), chart)?;
@@ -180,21 +133,14 @@ mod tests {
 
     #[test]
     fn options_select_parts() {
-        assert_eq!(parts("cluster").expect("valid").len(), cluster::PARTS.len());
-        assert_eq!(parts("cluster --only tls,events").expect("valid"), ["events", "tls"]);
-        assert_eq!(parts("cluster --against old").expect("valid"), ["versus", "pipeline", "volumes", "against"]);
-        assert_eq!(parts("storage --long --only recovery").expect("valid"), ["recovery"]);
+        assert_eq!(parts("--tiny").expect("valid").len(), cluster::PARTS.len());
+        assert_eq!(parts("--only tls,events").expect("valid"), ["events", "tls"]);
+        assert_eq!(parts("--against old").expect("valid"), ["versus", "pipeline", "volumes", "against"]);
     }
 
     #[test]
     fn options_that_would_be_ignored_are_refused() {
-        for line in [
-            "storage --only tls",
-            "storage --against old",
-            "cluster --only tls --peers true",
-            "cluster --against old --only tls",
-            "cluster --rounds 0",
-        ] {
+        for line in ["--only nothing", "--against old --only tls", "--rounds 0"] {
             assert!(parts(line).is_err(), "{line}");
         }
     }

@@ -7,8 +7,6 @@ pub enum Scale {
     /// Just enough to show that the harness works.
     Tiny,
     Usual,
-    /// Differs from `Usual` only in the size of the logs that are opened after a crash.
-    Long,
 }
 
 impl Scale {

@@ -1,7 +1,6 @@
 //! [`Scratch`]: a temporary folder on the disk that is measured.
 
 use crate::Result;
-use rustix::fs::Advice;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
@@ -30,28 +29,6 @@ impl Scratch {
     /// Syncs the whole file system, so that a measurement doesn't pay for earlier writes.
     pub fn settle(&self) -> Result<()> {
         Ok(rustix::fs::syncfs(File::open(&self.0)?)?)
-    }
-
-    /// All files below the subfolder `name`, sorted.
-    pub fn files(&self, name: &str) -> Result<Vec<PathBuf>> {
-        let (mut files, mut folders) = (Vec::new(), vec![self.path(name)]);
-        while let Some(folder) = folders.pop() {
-            for entry in fs::read_dir(folder)? {
-                let path = entry?.path();
-                if path.is_dir() { folders.push(path) } else { files.push(path) }
-            }
-        }
-        files.sort();
-        Ok(files)
-    }
-
-    /// Evicts the files of a subfolder from the page cache, as a reboot would.
-    pub fn evict(&self, name: &str) -> Result<()> {
-        self.settle()?;
-        for path in self.files(name)? {
-            rustix::fs::fadvise(File::open(path)?, 0, None, Advice::DontNeed)?;
-        }
-        Ok(())
     }
 }
 

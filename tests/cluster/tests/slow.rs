@@ -1,4 +1,4 @@
-//! Tests that take long even in their short form: `make slow` runs them. `make test-all` leaves them
+//! Tests that take long even in their short form: `.ci/run slow` runs them. `make test-all` leaves them
 //! out.
 
 mod addresses;

@@ -1,4 +1,4 @@
-//! Tiering under load and faults, with figures: `make tiering` runs these on an optimised binary.
+//! Tiering under load and faults, with figures: `make bench SUITE=tiering` runs these on an optimised binary.
 //! Times are compared only in the long form, and only with each other or with a rate.
 
 mod faults;

@@ -1,4 +1,4 @@
-//! The corpus: `corpus/<target>/seed-<number>` are valid inputs, made anew by `make fuzz-corpus`;
+//! The corpus: `corpus/<target>/seed-<number>` are valid inputs, made anew by `dlog-fuzz corpus`;
 //! `found-<checksum>` are inputs that once showed a bug.
 
 use crate::target::Target;

@@ -59,7 +59,7 @@ pub fn replay(target: &Target, members: &[Member]) -> Result<(), Failure> {
     for member in members {
         let [taken, _] = check(target, &member.bytes)?;
         if member.is_seed() && !taken {
-            let reason = format!("{} is no longer valid; if the format changed, `make fuzz-corpus`", member.name);
+            let reason = format!("{} is no longer valid; if the format changed, `dlog-fuzz corpus`", member.name);
             return Err(Failure { target: target.name, input: member.bytes.clone(), reason });
         }
     }

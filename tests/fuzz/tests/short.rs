@@ -11,7 +11,7 @@ fn number(variable: &str, otherwise: u64) -> u64 {
 
 fn short_run(name: &str) {
     let target = targets::named(name).expect("a target");
-    let members = corpus::load(target).expect("each target has a corpus; make fuzz-corpus");
+    let members = corpus::load(target).expect("each target has a corpus; dlog-fuzz corpus");
     let _turn = bound::turn();
     replay(target, &members).unwrap_or_else(|failure| panic!("{failure}"));
     let runs = target.runs * number("DLOG_FUZZ_RUNS", 1) as u32;

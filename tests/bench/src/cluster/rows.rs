@@ -50,7 +50,6 @@ pub fn tables() -> Vec<Table> {
         Table { title: "The Java tools' share of the CPU", rows: JAVA.iter().map(client_share).collect() },
         Table { title: "Growth", rows: growth() },
         Table { title: "With dlog's own client", rows: overview() },
-        Table { title: "Other systems", rows: peers() },
         Table { title: "p99 latency at 500 records/s during events", rows: events() },
         Table { title: "librdkafka as the client", rows: kafka() },
         Table { title: "With syncs delayed by 2 ms", rows: overlap() },
@@ -140,28 +139,6 @@ fn overview() -> Vec<Row> {
             .against("leader", "leader.mb_per_s"),
         Row::new("Starting a new cluster", "s", "start.seconds", AtMost(0.5)),
     ]
-}
-
-fn peers() -> Vec<Row> {
-    let loads = [
-        ("Latency of one record at a time, p50", "ms", "one.p50_ms"),
-        ("Latency at 1,000 records/s, p99", "ms", "open.p99_ms"),
-        ("Throughput with 256 records in flight", "records/s", "closed.records_per_s"),
-        ("CPU time of all nodes for a million records", "s", "closed.server_cpu_s_per_1m"),
-    ];
-    // Each system has a target for each of the loads above.
-    let systems = [
-        ("etcd", "etcd", [AtMost(0.5), AtMost(0.4), AtLeast(20.0), NONE]),
-        ("nats", "NATS JetStream, not synced", [AtMost(1.5), AtMost(0.8), AtLeast(5.0), AtMost(0.2)]),
-        ("nats_synced", "NATS JetStream, synced", [NONE; 4]),
-    ];
-    let mut rows = Vec::new();
-    for (index, (label, unit, sample)) in loads.into_iter().enumerate() {
-        for (system, name, targets) in systems {
-            rows.push(Row::new(label, unit, sample, targets[index]).against(name, format!("peer.{system}.{sample}")));
-        }
-    }
-    rows
 }
 
 fn events() -> Vec<Row> {

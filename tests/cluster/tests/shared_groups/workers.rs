@@ -174,7 +174,7 @@ async fn time<T>(stream: impl futures_util::Stream<Item = Result<T, Error>>, eac
 }
 
 #[test]
-#[ignore = "make bench-groups runs it"]
+#[ignore = "make bench SUITE=groups runs it"]
 fn messages_beside_the_plain_streams() {
     let turn = Turn::take("shared-rate");
     let cluster = Cluster::start(&turn, 1);

@@ -1,5 +1,5 @@
 //! Many viewers, many partitions, and highly compressed batches. Times are printed and not
-//! asserted: they mean something only with an optimised binary (`make console-load`).
+//! asserted: they mean something only with an optimised binary (`make bench SUITE=http`).
 
 use crate::http::ask::{EVENTS, Http, follow, json_of, numbers};
 use dlog_client::{Client, ClientOptions, Codec, Record, TimestampMs};

@@ -3,8 +3,7 @@
 //! reordered, no error to a caller; memory, file handles and disk flat, of the nodes and of the
 //! client library.
 //!
-//! `make soak` runs it; `DLOG_SOAK_SECONDS` says for how long. The short form is part of `make
-//! slow`.
+//! `make soak` runs it; `DLOG_SOAK_SECONDS` says for how long. The short form is part of CI.
 
 mod flat;
 mod load;

@@ -1,4 +1,4 @@
-// The loads of `make bench-queues`, through franz-go or the client of NATS.
+// The loads of `make bench SUITE=queues`, through franz-go or the client of NATS.
 //
 //	queues kafka|nats SERVERS
 //

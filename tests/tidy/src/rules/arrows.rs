@@ -84,7 +84,7 @@ const PLACES: &[Place] = &[
         runtime: false,
     },
     Place { name: SQL, uses: &[CORE, SCHEMA, STORE, PROTOCOL, CLIENT, FORMAT], runtime: true },
-    Place { name: "dlog-bench", uses: &[CORE, STORAGE, CONSENSUS, SHARD, "dlog-cluster-tests"], runtime: false },
+    Place { name: "dlog-bench", uses: &[CORE, "dlog-cluster-tests"], runtime: false },
     Place { name: "dlog-cluster-tests", uses: &[CORE, REPLICATION, PROTOCOL, CLIENT, "dlog-sim"], runtime: true },
     Place {
         name: "dlog-fuzz",

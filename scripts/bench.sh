@@ -1,0 +1,53 @@
+#!/usr/bin/env bash
+# `make bench`: builds an optimised dlog, and runs one suite of docs/performance.md on it.
+#
+#   scripts/bench.sh SUITE [ARG…]     with PROFILE=perf it is built much sooner after an edit
+#
+#   cluster        three nodes beside Kafka and the raw disk; --help lists its parts
+#   compaction     a pass over 2 GB, beside Kafka's cleaner
+#   transactions   Java and librdkafka, beside three Kafka brokers
+#   groups         rebalances beside Kafka (needs Java and Maven)
+#   mirror         dlog mirror beside MirrorMaker 2 (needs Java and Maven)
+#   kv             tables beside etcd and NATS KV (needs both, and Go)
+#   queues         queues beside Kafka and NATS JetStream (needs Java, Maven, Go and nats-server)
+#   schemas        Avro and Protobuf beside confluent-kafka (needs DLOG_FLIGHTS)
+#   sql            SQL beside DuckDB, and exporters that are killed (needs DLOG_FLIGHTS)
+#   features       filters, ids, encryption, erasure and backup (needs jq and DLOG_FLIGHTS)
+#   http           the HTTP API with 10,000 partitions and 1,000 browser tabs
+#   tiering        tests and measures tiered storage on SeaweedFS and Azurite; ARG chooses tests
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+if ! grep -q "^#   ${1:-none}  " scripts/bench.sh; then
+    sed -n 's/^#   //p' scripts/bench.sh >&2
+    exit 2
+fi
+suite=$1 profile=${PROFILE:-dist} target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+shift
+
+# Both packages are selected for both programs, so that their dependencies are compiled once.
+build() { cargo build --locked --profile "$profile" -p dlog-server -p dlog-bench --bin "$1"; }
+cluster_tests() { DLOG_TEST_FULL=1 cargo test --workspace --locked --test cluster "$1" -- --nocapture --test-threads 1; }
+
+scripts/setup.sh
+scripts/setup.sh --clients
+if [ "$profile" = dist ]; then make --no-print-directory dist; else build dlog; fi
+if [[ $suite = schemas || $suite = sql ]]; then make --no-print-directory sql-dist; fi
+export DLOG_BIN=$target/$profile/dlog PATH=$target/dist:$PATH
+
+case $suite in
+cluster)
+    build dlog-bench
+    "$target/$profile/dlog-bench" "$@"
+    ;;
+groups)
+    scripts/interop.sh --measure groups "$@"
+    cargo test --release --workspace --locked --test cluster messages_beside -- --ignored --nocapture
+    ;;
+kv) scripts/interop.sh --measure tables "$@" ;;
+sql) scripts/interop.sh --sql measure_sql.py "$@" ;;
+features) cluster_tests ::long:: ;;
+http) cluster_tests slow::http_load ;;
+tiering) DLOG_TIERING_PERCENT=${PERCENT:-100} cluster_tests "tier_long::${1:-}" ;;
+*) scripts/interop.sh --measure "$suite" "$@" ;;
+esac
