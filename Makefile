@@ -35,51 +35,51 @@ demo: build ## run a three-node cluster that loses its leader but no record
 	@scripts/demo.sh
 
 test: build ## run the quick tests, also with real nodes that are killed
-	@scripts/test.sh
+	@scripts/test/test.sh
 
 test-all: build ## run make test, and then SQL, other clients, the manual and the other tests
-	@scripts/stages.sh quick unit cluster clients sql
+	@scripts/test/stages.sh quick unit cluster clients sql
 
 build: setup ## build the binary for development, target/debug/dlog
 	$(BUILD) --bin dlog
 
 sql: ## build the program behind `dlog sql`, target/debug/dlog-sql
 	@scripts/setup.sh --tools
-	scripts/sql.sh build
+	scripts/build/sql.sh build
 
 check: setup ## check an edit quickly; one crate with CRATE=dlog-node [TEST=word]
-	@scripts/check.sh $(CRATE) $(if $(CRATE),$(TEST))
+	@scripts/test/check.sh $(CRATE) $(if $(CRATE),$(TEST))
 
 stress: build ## repeat cluster tests beside busy cores, with pauses of nodes (TEST=word TIMES=10)
-	@scripts/stress.sh $(TIMES) $(TEST)
+	@scripts/test/stress.sh $(TIMES) $(TEST)
 
 lint: ## check formatting, house rules, dependencies, licences, clippy and documentation
-	@scripts/lint.sh
+	@scripts/test/lint.sh
 
 dist: notices ## build the optimised binary, target/dist/dlog (about 15 minutes)
 	@scripts/setup.sh --tools
-	full=$$(scripts/rocksdb.sh --full) && ROCKSDB_LIB_DIR=$$full ROCKSDB_STATIC=1 \
+	full=$$(scripts/build/rocksdb.sh --full) && ROCKSDB_LIB_DIR=$$full ROCKSDB_STATIC=1 \
 		$(CARGO) build --locked --profile dist -p dlog-server --bin dlog
 
 ##@ Releases and measurements
 
 sql-dist: ## build the optimised target/dist/dlog-sql (about 30 minutes)
 	@scripts/setup.sh --tools
-	scripts/sql.sh dist
+	scripts/build/sql.sh dist
 
 notices: ## collect the licences of the libraries for images, in target/THIRD-PARTY.gz
 	@scripts/setup.sh --tools
 	@mkdir -p "$(TARGET)"
-	scripts/notices.sh >"$(TARGET)/THIRD-PARTY" && gzip -9nf "$(TARGET)/THIRD-PARTY"
+	scripts/build/notices.sh >"$(TARGET)/THIRD-PARTY" && gzip -9nf "$(TARGET)/THIRD-PARTY"
 
 package: build dist sql-dist ## build a .deb and a tarball in target/package
 	@scripts/setup.sh --package
 	$(BUILD) --example man
-	@scripts/package.sh
+	@scripts/build/package.sh
 
 release-check: build sql ## test what CI leaves out: load, old releases, packages, Helm, crates, state store, mutants (needs root)
 	$(BUILD) --example man
-	@scripts/release-check.sh
+	@scripts/test/release-check.sh
 
 bench: ## run a benchmark (SUITE=cluster PROFILE=dist BENCH=options; SUITE=help lists them)
 	@scripts/bench.sh $(or $(SUITE),cluster) $(BENCH)
@@ -88,42 +88,42 @@ bench: ## run a benchmark (SUITE=cluster PROFILE=dist BENCH=options; SUITE=help 
 
 docs: build sql ## run the commands in the README and the manual
 	@scripts/setup.sh --clients
-	@scripts/docs.sh
+	@scripts/test/docs.sh
 
 sql-judge: build sql ## compare SQL's answers with a real PostgreSQL's (needs it, Java, Maven and npm)
-	@scripts/interop.sh --judge
+	@scripts/test/interop.sh --judge
 
 interop: build $(filter sql,$(SUITE)) ## test with Python clients, over Kafka's protocol and gRPC (SUITE=sql or console)
 	@scripts/setup.sh --clients
-	@scripts/interop.sh $(addprefix --,$(SUITE))
+	@scripts/test/interop.sh $(addprefix --,$(SUITE))
 
 kafka: build ## run the long Kafka tests with Java clients (downloads them)
-	@scripts/kafka.sh
+	@scripts/test/kafka.sh
 
 integrations: build ## test with syslog-ng, Karapace and Confluent's Java (see tests/interop/README.md)
-	@scripts/interop.sh long_syslog.py
-	@scripts/interop.sh long_karapace.py
-	@scripts/interop.sh test_schemas_java.py
+	@scripts/test/interop.sh long_syslog.py
+	@scripts/test/interop.sh long_karapace.py
+	@scripts/test/interop.sh test_schemas_java.py
 
 deploy-test: build sql ## test the Helm chart, and deploy/docker-compose.yml if there is Docker
-	@scripts/helm-test.sh
-	@scripts/compose-test.sh
+	@scripts/test/helm-test.sh
+	@scripts/test/compose-test.sh
 
 crates: ## package the client's crates and compile the packaged sources
-	@scripts/crates-test.sh
+	@scripts/test/crates-test.sh
 
 install-test: build sql ## test each method of installation in a minimal Debian (needs root)
 	$(BUILD) --example man
-	@scripts/install-test.sh
+	@scripts/test/install-test.sh
 
 fresh-machine: ## run make demo and make test in a minimal Debian (needs root)
-	@scripts/fresh-machine.sh
+	@scripts/test/fresh-machine.sh
 
 ##@ Long tests with real nodes
 
 full: build sql ## run all Rust tests in their long form
 	@scripts/setup.sh --clients
-	@scripts/released.sh --all
+	@scripts/build/released.sh --all
 	DLOG_TEST_FULL=1 $(CARGO) test --workspace --locked -- $(addprefix --skip ,$(OPTIMISED_TESTS) long::)
 	$(CARGO) build --locked --release -p dlog-server --bin dlog
 	DLOG_TEST_FULL=1 DLOG_BIN=$$(realpath "$(TARGET)/release/dlog") \

@@ -41,13 +41,13 @@ cluster)
     "$target/$profile/dlog-bench" "$@"
     ;;
 groups)
-    scripts/interop.sh --measure groups "$@"
+    scripts/test/interop.sh --measure groups "$@"
     cargo test --release --workspace --locked --test cluster messages_beside -- --ignored --nocapture
     ;;
-kv) scripts/interop.sh --measure tables "$@" ;;
-sql) scripts/interop.sh --sql measure_sql.py "$@" ;;
+kv) scripts/test/interop.sh --measure tables "$@" ;;
+sql) scripts/test/interop.sh --sql measure_sql.py "$@" ;;
 features) cluster_tests ::long:: ;;
 http) cluster_tests slow::http_load ;;
 tiering) DLOG_TIERING_PERCENT=${PERCENT:-100} cluster_tests "tier_long::${1:-}" ;;
-*) scripts/interop.sh --measure "$suite" "$@" ;;
+*) scripts/test/interop.sh --measure "$suite" "$@" ;;
 esac

@@ -221,15 +221,15 @@ if [ "$purpose" = build ]; then
     ln -sfn "$(realpath -m "${CARGO_TARGET_DIR:-target}")" "$cache/last-target"
 fi
 
-# RocksDB is compiled once, outside of cargo (scripts/rocksdb.sh). A plain `cargo`, clippy and editors must see the same variables as
+# RocksDB is compiled once, outside of cargo (scripts/build/rocksdb.sh). A plain `cargo`, clippy and editors must see the same variables as
 # make, or cargo would compile RocksDB again for each of them: so they stand in the clone's own settings.
 settings=.cargo/config.toml
 mark="# Written by scripts/setup.sh; it writes it anew when this line stands first."
 if [ "$purpose" = build ] && [ -z "${ROCKSDB_LIB_DIR:-}" ] && [ "$(uname -s)" = Linux ]; then
     if [ -f "$settings" ] && [ "$(head -n 1 "$settings")" != "$mark" ]; then
-        say "$settings is yours and stays as it is. If it doesn't set ROCKSDB_LIB_DIR (scripts/rocksdb.sh prints it), cargo compiles RocksDB itself."
+        say "$settings is yours and stays as it is. If it doesn't set ROCKSDB_LIB_DIR (scripts/build/rocksdb.sh prints it), cargo compiles RocksDB itself."
     else
-        folder=$(scripts/rocksdb.sh)
+        folder=$(scripts/build/rocksdb.sh)
         wanted=$(printf '%s\n[env]\nROCKSDB_LIB_DIR = "%s"\nROCKSDB_STATIC = "1"' "$mark" "$folder")
         if [ "$wanted" != "$(cat "$settings" 2>/dev/null)" ]; then
             mkdir -p .cargo

@@ -34,7 +34,7 @@ jobs:
       - uses: actions/cache@v4
         with:
           path: ${{ runner.temp }}/cache
-          key: ci-${{ matrix.stage }}-${{ hashFiles('Cargo.*', 'sql/Cargo.*', 'scripts/*', 'tests/interop/requirements*') }}
+          key: ci-${{ matrix.stage }}-${{ hashFiles('Cargo.*', 'sql/Cargo.*', 'scripts/**', 'tests/interop/requirements*') }}
           restore-keys: ci-${{ matrix.stage }}-
 
       - name: Run the stage
@@ -43,7 +43,7 @@ jobs:
           # The cache keeps dependencies, tools and the last release. dlog's own builds would exceed its size.
           run: |
             bash .ci/run ${{ matrix.stage }}
-            /cache/dlog-ci/tree/scripts/prune.sh --always
+            /cache/dlog-ci/tree/scripts/build/prune.sh --always
             rm -rf /cache/dlog/engine /cache/dlog-ci/tree/.git /cache/dlog-ci/tree/target/debug/dlog-sql
 
       - uses: actions/upload-artifact@v4

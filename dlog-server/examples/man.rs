@@ -1,5 +1,5 @@
 //! Writes the manual pages of `dlog` and of each of its verbs into a folder: `cargo run --example
-//! man -- FOLDER`. `scripts/package.sh` packs them.
+//! man -- FOLDER`. `scripts/build/package.sh` packs them.
 
 use clap::CommandFactory;
 use dlog_server::cli::Cli;

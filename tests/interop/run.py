@@ -66,7 +66,7 @@ def main():
     arguments = parser.parse_args()
     if arguments.module:
         return run_module(arguments.pattern, arguments.word)
-    files = sorted(HERE.glob(arguments.pattern))
+    files = sorted(HERE.glob(f"*/{arguments.pattern}"))
     if not files:
         parser.error(f"no file matches {arguments.pattern}")
     return run_files(files, arguments.jobs, arguments.word)

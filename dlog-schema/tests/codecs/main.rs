@@ -1,5 +1,5 @@
 //! The JSON of each type, in both directions, and what is refused. Other people's serializers judge
-//! the bytes in `tests/interop/test_schemas.py`.
+//! the bytes in `tests/interop/schemas/test_schemas.py`.
 
 mod avro;
 mod evolution;

@@ -1,4 +1,4 @@
-//! `dlog mirror` from one dlog to another. `tests/interop/long_mirror.py` has Kafka as the source.
+//! `dlog mirror` from one dlog to another. `tests/interop/kafka/long_mirror.py` has Kafka as the source.
 
 mod groups;
 mod logins;

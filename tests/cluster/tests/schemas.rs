@@ -1,5 +1,5 @@
 //! Avro by the schemas in the topic `_schemas`, for commands and HTTP. The other formats and
-//! registries are in `tests/interop/test_schemas.py`, with Confluent's serializers.
+//! registries are in `tests/interop/schemas/test_schemas.py`, with Confluent's serializers.
 
 use dlog_cluster_tests::http::Http;
 use dlog_cluster_tests::{Cluster, Turn};

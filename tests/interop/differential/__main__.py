@@ -1,4 +1,4 @@
-"""Compares dlog with Apache Kafka. scripts/differential.sh runs it."""
+"""Compares dlog with Apache Kafka. scripts/test/differential.sh runs it."""
 
 import argparse
 import importlib
@@ -100,7 +100,7 @@ class Comparison:
 
 
 def main():
-    parser = argparse.ArgumentParser(prog="scripts/differential.sh", description=__doc__)
+    parser = argparse.ArgumentParser(prog="scripts/test/differential.sh", description=__doc__)
     parser.add_argument("--quick", action="store_true", help="one plain node, the oldest and newest versions")
     parser.add_argument("-k", dest="words", action="append", help="only the scenarios with this in their names")
     arguments = parser.parse_args()

@@ -15,7 +15,7 @@ from nodes import Nodes, dlog, free_ports, new_certificates
 
 from .wire import Connection, request, until
 
-BROKER = Path(__file__).resolve().parents[3] / "scripts/kafka-broker.sh"
+BROKER = Path(__file__).resolve().parents[3] / "scripts/fetch/kafka-broker.sh"
 # The users of a secure cluster. The first may do everything, the others nothing.
 USERS = ADMIN, _, _ = "root", "alice", "bob"
 

@@ -5,7 +5,7 @@ use crate::scratch::Scratch;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The same list as in `scripts/kafka.sh`, so that both share one folder.
+/// The same list as in `scripts/test/kafka.sh`, so that both share one folder.
 const KAFKA_JARS: [&str; 3] =
     ["org.apache.kafka:kafka-tools:4.3.0", "org.apache.kafka:kafka_2.13:4.3.0", "org.slf4j:slf4j-simple:1.7.36"];
 /// The delay in `slow_sync.c`.
@@ -46,7 +46,7 @@ pub fn slow_syncs(scratch: &Scratch, switch: &Path) -> Result<Vec<(String, Strin
 pub fn java_arguments() -> Result<Vec<String>> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let folder = root.join("target/kafka/tools");
-    if !Command::new(root.join("scripts/jars.sh")).arg(&folder).args(KAFKA_JARS).status()?.success() {
+    if !Command::new(root.join("scripts/fetch/jars.sh")).arg(&folder).args(KAFKA_JARS).status()?.success() {
         return Err("this part needs Java and Maven to fetch Kafka; --only can leave it out".into());
     }
     // As Kafka's start scripts set them.

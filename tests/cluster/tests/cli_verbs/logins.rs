@@ -145,7 +145,7 @@ fn every_command_is_listed_here() {
     let all = commands(&[]);
     assert!(all.len() > REMOTE.len(), "{all:?}");
     for command in all {
-        // tests/interop/sql_server.py runs SQL with logins, and mirror/logins.rs the mirror.
+        // tests/interop/sql/sql_server.py runs SQL with logins, and mirror/logins.rs the mirror.
         let others = [
             "console",
             "cluster close",

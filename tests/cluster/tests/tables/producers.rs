@@ -5,7 +5,7 @@ use crate::transactions::Writer;
 use dlog_cluster_tests::Cluster;
 use dlog_core::{Record, TimestampMs};
 
-/// The CRC-32 of "d" is even. Kafka's clients are in `tests/interop/test_kafka_tables.py`.
+/// The CRC-32 of "d" is even. Kafka's clients are in `tests/interop/kafka/test_kafka_tables.py`.
 pub fn with_its_partitioner(cluster: &Cluster) {
     run(cluster, "kv create crc --partitions 2 --config kv.partitioner=crc32");
     let produce = |flags: &str| cluster.dlog(format!("produce crc --key-separator = {flags}").split_whitespace());

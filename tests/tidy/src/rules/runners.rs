@@ -15,6 +15,7 @@ pub fn check(files: &[TextFile]) -> Vec<Violation> {
         let Some(name) = file.path.strip_prefix("tests/interop/").and_then(|path| path.strip_suffix(".py")) else {
             continue;
         };
+        let name = name.rsplit('/').next().unwrap_or(name);
         let matches = |pattern: &&str| pattern.strip_suffix('*').map_or(*pattern == name, |it| name.starts_with(it));
         let imports = [format!("\nfrom {name} import "), format!("\nimport {name}\n")];
         let is_mixin = !file.text.contains("TestCase)")
@@ -33,9 +34,10 @@ mod tests {
     #[test]
     fn a_comment_runs_nothing() {
         let file = |path: &str, text: &str| TextFile { path: path.into(), text: text.into() };
-        let tests = |name: &str| file(&format!("tests/interop/{name}.py"), "class A(TestCase):\n    def test_a(self):");
+        let tests =
+            |name: &str| file(&format!("tests/interop/kafka/{name}.py"), "class A(TestCase):\n    def test_a(self):");
         let script = file("scripts/a.sh", "run \"${1:-test_*.py}\" long_a.py *.py\n# run long_b.py");
         let found = check(&[script, tests("test_a"), tests("long_a"), tests("long_b")]);
-        assert_eq!(Vec::from_iter(found.iter().map(|it| it.path.as_str())), ["tests/interop/long_b.py"]);
+        assert_eq!(Vec::from_iter(found.iter().map(|it| it.path.as_str())), ["tests/interop/kafka/long_b.py"]);
     }
 }

@@ -21,7 +21,7 @@ pub fn prepare() {
     static FETCHED: std::sync::Once = std::sync::Once::new();
     FETCHED.call_once(|| {
         if full() && !java_classes().join("JavaClient.class").exists() {
-            Verb::of(&repository().join("scripts/java-client.sh"), "", ["4.3.0"]).ok();
+            Verb::of(&repository().join("scripts/fetch/java-client.sh"), "", ["4.3.0"]).ok();
         }
     });
 }

@@ -1,0 +1,74 @@
+#!/usr/bin/env bash
+# Compiles the binary of a release from its commit, once for all clones of this user, and prints its
+# path. The tests of upgrades run it beside the one of this clone.
+#
+#   scripts/build/released.sh [VERSION]     default: the last release
+#   scripts/build/released.sh --all         compiles each release that `make release-check` runs, and prints nothing
+#
+# With RELEASED_PROFILE=perf it is optimised, for `dlog-bench --against`.
+#
+# Where the clone doesn't have that commit it says so and prints nothing: then those tests are skipped.
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+
+say() { printf 'released: %s\n' "$*" >&2; }
+
+version=${1:-0.5.0}
+case $version in
+--all)
+    for version in 0.2.0 0.3.0 0.4.0 0.5.0; do scripts/build/released.sh $version >/dev/null; done
+    exit
+    ;;
+0.2.0) commit=ce388af ;;
+0.3.0) commit=1d6f007a ;;
+0.4.0) commit=7605ddb7 ;;
+0.5.0) commit=fcbbffba ;;
+*)
+    say "there is no release $version"
+    exit 2
+    ;;
+esac
+
+cache=${XDG_CACHE_HOME:-$HOME/.cache}/dlog
+profile=${RELEASED_PROFILE:-dev}
+built=${RELEASED_PROFILE:-debug}
+folder=$cache/released-$commit${RELEASED_PROFILE:+-$profile}
+# Tests that start together wait for one build.
+mkdir -p "$cache"
+exec 9>"$folder.lock"
+flock 9
+# One that another system compiled may not run here.
+if "$folder/dlog" --version >/dev/null 2>&1; then
+    echo "$folder/dlog"
+    exit 0
+fi
+if ! git cat-file -e "$commit^{commit}" 2>/dev/null; then
+    say "this clone doesn't have commit $commit, version $version: \`git fetch --unshallow\` brings it"
+    exit 0
+fi
+
+work=$(mktemp -d "$cache/making.XXXXXXXX")
+trap 'rm -rf "$work"' EXIT
+started=$SECONDS
+say "compiling version $version, once: a few minutes"
+git archive "$commit" | tar -x -C "$work"
+
+# With this clone's profile, what it has compiled of other people's crates serves both.
+if [ -f .cargo/config.toml ]; then
+    mkdir "$work/.cargo"
+    cp .cargo/config.toml "$work/.cargo/"
+fi
+sed -n '/^\[profile\.dev/,/^\[profile\.dist\]/p' Cargo.toml | sed '$d' >"$work/profile.toml"
+quick=()
+for crate in "$work"/dlog-*; do quick+=(--config "profile.dev.package.${crate##*/}.opt-level=0"); done
+# The packages decide the features of dependencies, so they are those of the Makefile.
+if [ "$profile" = dev ]; then packages=(--workspace); else packages=(-p dlog-server -p dlog-bench); fi
+into=$work/target/$built
+scripts/build/reuse-dependencies.sh "${CARGO_TARGET_DIR:-target}/$built" "$into"
+(cd "$work" && CARGO_TARGET_DIR=$work/target CARGO_INCREMENTAL=0 \
+    cargo build --config profile.toml "${quick[@]}" --quiet --profile "$profile" "${packages[@]}" --locked --bin dlog >&2)
+
+mkdir -p "$folder"
+mv "$into/dlog" "$folder/dlog"
+say "done after $((SECONDS - started)) s"
+echo "$folder/dlog"
