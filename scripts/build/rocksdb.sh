@@ -61,6 +61,12 @@ trap 'rm -rf "$work"' EXIT
 started=$SECONDS
 say "compiling RocksDB, once: two to five minutes"
 
+# With cores and memory to spare, cargo meanwhile compiles the crates that need no RocksDB. With dlog-features and
+# --examples they get the features of the whole workspace. The build that follows reports their errors.
+if [ $kind = quick ] && [ "$jobs" -gt "$parts" ]; then
+    nice cargo build --locked -p dlog-tools -p dlog-consensus -p dlog-groups -p dlog-store -p dlog-features --lib --examples >&2 &
+fi
+
 # Parts of about the same number of bytes, in the order of the crate's list.
 grep -v -e '^util/build_version.cc$' -e '^$' "$crate/rocksdb_lib_sources.txt" >"$work/sources"
 total=$(cd "$crate/rocksdb" && xargs cat <"$work/sources" | wc -c)
@@ -84,4 +90,5 @@ chmod 755 "$work"
 # Another clone may have been quicker.
 mv -T "$work" "$folder" 2>/dev/null || [ -f "$folder/librocksdb.a" ]
 say "done after $((SECONDS - started)) s"
+wait
 echo "$folder"
