@@ -7,7 +7,7 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 
 scripts/setup.sh --python
-export PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=tests/interop:tests/interop/lib:tests/interop/kafka
+export PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=tests/interop:tests/interop/lib
 [ "${1:-}" != --page ] || exec python3 -m differential.page
 DLOG_BIN=$(realpath "${DLOG_BIN:-${CARGO_TARGET_DIR:-target}/debug/dlog}")
 # Ports that no other test takes.

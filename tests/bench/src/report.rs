@@ -181,7 +181,7 @@ mod tests {
 
     #[test]
     fn the_page_has_only_rows_that_the_harness_has() {
-        let (page, tables) = (include_str!("../../../docs/developers/benchmarks.md"), cluster::published());
+        let (page, tables) = (include_str!("../../../docs/performance.md"), cluster::published());
         let mut samples = Samples::default();
         for row in tables.iter().flat_map(|table| &table.rows) {
             samples.add(&row.sample, 1.0);

@@ -1,4 +1,4 @@
-"""Writes the golden batches of this folder's golden/ with kafka-python. `scripts/test/interop.sh --make-golden` runs it."""
+"""Writes the batches of golden/ with kafka-python. `scripts/test/interop.sh --make-golden` runs it."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""Measures Avro and Protobuf beside confluent-kafka for Python: `make bench SUITE=schemas`. DLOG_FLIGHTS names all flights.
+"""Measures Avro and Protobuf beside confluent-kafka: `make bench SUITE=schemas`. DLOG_FLIGHTS names all flights.
 
 Each side is a process that turns JSON lines into records, or records into JSON lines.
 """

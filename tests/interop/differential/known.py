@@ -1,4 +1,4 @@
-"""The differences from Kafka that stay, each with its reason. After a change, run `scripts/test/differential.sh --page`.
+"""The differences from Kafka that stay, with reasons. After a change, run `scripts/test/differential.sh --page`.
 
 A line is a difference as the test prints it. In it, `*` stands for anything, and `(a|b)` for one of several texts.
 """

@@ -229,7 +229,7 @@ class Kcat:
 
 
 def java_program(libraries, name):
-    """The command that runs a program of this folder, which scripts/fetch/java-client.sh has compiled beside Kafka's jars."""
+    """The command that runs a program of this folder, which scripts/fetch/java-client.sh has compiled."""
     return ["java", "-XX:TieredStopAtLevel=1", "-cp", f"{libraries}:{libraries}/*", name]
 
 

@@ -1,4 +1,4 @@
-"""Java, librdkafka and franz-go by each mechanism, with a real OpenID Connect provider: `scripts/test/kafka.sh logins`."""
+"""Java, librdkafka and franz-go by each mechanism, with a real OIDC provider: `scripts/test/kafka.sh logins`."""
 
 import contextlib
 import os

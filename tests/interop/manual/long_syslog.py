@@ -1,6 +1,6 @@
 """syslog-ng as docs/shippers.md sets it up sends through nginx as docs/operating/proxy.md does, with authentication.
 
-Run it with `scripts/test/interop.sh long_syslog.py`. It needs Debian's syslog-ng-core, syslog-ng-mod-http and nginx-light.
+Run it with `scripts/test/interop.sh long_syslog.py`. It needs syslog-ng-core, syslog-ng-mod-http and nginx-light.
 """
 
 import json
