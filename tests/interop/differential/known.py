@@ -373,7 +373,8 @@ TRANSACTIONS = [
 
 SECURITY = [
     Known(
-        "Without TLS, SaslHandshake answers `UNSUPPORTED_SASL_MECHANISM` with advice in place of a mechanism.",
+        "Without TLS, SaslHandshake answers `UNSUPPORTED_SASL_MECHANISM` with advice in place of a mechanism, "
+        "except on a `SASL_PLAINTEXT` listener.",
         "Clients print that list, and do not send their token in plain text.",
         "logins.without_authentication/handshake, 1/(ErrorCode: 34 -> 33|Mechanisms/0: absent -> *)",
     ),
