@@ -134,13 +134,13 @@ fn of_queues() -> Vec<(&'static str, Vec<Right>, Vec<u8>)> {
     let a = || ["a".to_owned()];
     let reads = [group(Read), topic(Read)];
     vec![
+        row!("Jobs/Preset", [group(Describe)], ConfigureQueueRequest { queue: "q" }),
+        row!("Jobs/Preset", [group(AlterConfigs)], ConfigureQueueRequest { queue: "q", defaults: vec!["share.retry.delay.ms".to_owned()] }),
         row!("Queues/Configure", reads, ConfigureQueueRequest { queue: "q", topics: a() }),
         row!("Queues/Describe", [group(Describe)], DescribeQueueRequest { queue: "q" }),
         row!("Queues/Take", reads, TakeRequest { queue: "q", topics: a(), count: 1u32 }),
         row!("Queues/Settle", [group(Read)], SettleRequest { queue: "q" }),
         row!("Queues/ListLocal", []),
-        row!("Jobs/Preset", [group(Describe)], ConfigureQueueRequest { queue: "q" }),
-        row!("Jobs/Preset", [group(AlterConfigs)], ConfigureQueueRequest { queue: "q", defaults: vec!["share.retry.delay.ms".to_owned()] }),
         row!("Jobs/ListJobs", [group(Describe)], ListJobsRequest { queue: "q", state: v1::JobState::Dead }),
         row!("Jobs/ChangeDeadJobs", [group(Read)], ChangeDeadJobsRequest { queue: "q", change: v1::DeadJobsChange::Retry }),
         row!("Jobs/ChangeDeadJobs", [group(AlterConfigs)], ChangeDeadJobsRequest { queue: "q", change: v1::DeadJobsChange::Discard }),

@@ -9,7 +9,7 @@ PAGE = Path(__file__).resolve().parents[3] / "docs/reference/kafka-differences.m
 HEAD = """\
 # Differences from Kafka
 
-<!-- `scripts/test/differential.sh --page` writes this page from tests/interop/differential/known.py. -->
+<!-- `scripts/test/differential.sh --page` writes this from tests/interop/differential/known.py. -->
 
 A [test](../../tests/interop/differential/README.md) sends the same requests to Apache Kafka 4.3 and
 to dlog, in every version that dlog supports, and compares the responses field by field. This page
