@@ -166,7 +166,9 @@ function showShortcuts() {
 }
 
 addEventListener("keydown", (event) => {
-  if (event.ctrlKey || event.metaKey || event.altKey || event.target.closest("input, textarea, select, dialog")) return;
+  // A closed dialog can keep the focus until the next frame.
+  const isTyping = event.target.closest("dialog")?.open ?? event.target.matches("input, textarea, select");
+  if (event.ctrlKey || event.metaKey || event.altKey || isTyping) return;
   const part = parts()[event.key - 1];
   if (part) location.hash = `#/${part[0]}`;
   else if (event.key === "/") main.querySelector("[type=search]")?.focus();

@@ -317,6 +317,26 @@ class OneNode(InBrowser):
         self.assertEqual(self.browser.run("return typeof ran"), "undefined")
         self.assertEqual(self.browser.count("main :is(img, script, [onload], [href^=javascript])"), 0)
 
+    def test_a_shortcut_works_at_once_after_a_dialog_has_closed(self):
+        browser = self.browser
+        # Both happen before the next frame, as on a busy machine.
+        close_and_type = """
+            document.querySelector('dialog').close();
+            document.activeElement.dispatchEvent(new KeyboardEvent('keydown', {key: '4', bubbles: true}));
+            return location.hash"""
+        for script in (
+            "document.body.dispatchEvent(new KeyboardEvent('keydown', {key: '?', bubbles: true}))",
+            "[...document.querySelectorAll('button')].find(it => it.innerText == 'New topic').click()",
+        ):
+            browser.open(f"{self.page}#/topics")
+            browser.expect("New topic")
+            # The dialog has no element to give the focus back to, as when a refresh has removed it.
+            browser.run(f"document.activeElement.blur(); {script}")
+            browser.keys("4")
+            self.assertEqual(browser.run("return location.hash"), "#/topics", "an open dialog keeps its keys")
+            self.assertEqual(browser.run(close_and_type), "#/nodes")
+            browser.wait(lambda: "New topic" not in browser.text(), "the page of nodes is shown")
+
     def test_hostile_records_stay_text(self):
         browser, records = self.browser, f"{self.page}v1/topics/hostile/records"
         self.post(f"{self.page}v1/topics", {"name": "hostile", "config": {"max.batch.bytes": "8MiB"}})
