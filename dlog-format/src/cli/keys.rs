@@ -38,22 +38,28 @@ impl DecryptArgs {
         if self.decrypt_with.is_empty() {
             return Ok(None);
         }
-        let keys = self.decrypt_with.iter().map(PrivateKey::read).collect::<Result<Vec<_>, _>>();
-        let mut decryption = keys.and_then(Decryption::with).map_err(refused("--decrypt-with"))?;
-        if !self.trust.is_empty() {
-            decryption = decryption.trust(public_keys("--trust", &self.trust)?);
-        }
+        let mut decryption = decryption(&self.decrypt_with, &self.trust, self.from_topic.as_ref())?;
         if self.allow_gaps {
             decryption = decryption.allow_gaps();
         }
         if self.skip_unverified {
             decryption = decryption.skip_unverified(|record| out::note(format!("warning: skipped: {record}")));
         }
-        if let Some(topic) = &self.from_topic {
-            decryption = decryption.from_topic(topic.as_str()).map_err(refused("--from-topic"))?;
-        }
         Ok(Some(decryption))
     }
+}
+
+/// Reads the values of `--decrypt-with`, `--trust` and `--from-topic`.
+pub fn decryption(keys: &[PathBuf], trust: &[String], from_topic: Option<&TopicName>) -> anyhow::Result<Decryption> {
+    let keys = keys.iter().map(PrivateKey::read).collect::<Result<Vec<_>, _>>();
+    let mut decryption = keys.and_then(Decryption::with).map_err(refused("--decrypt-with"))?;
+    if !trust.is_empty() {
+        decryption = decryption.trust(public_keys("--trust", trust)?);
+    }
+    if let Some(topic) = from_topic {
+        decryption = decryption.from_topic(topic.as_str()).map_err(refused("--from-topic"))?;
+    }
+    Ok(decryption)
 }
 
 /// Turns the library's refusal of a flag's value into a usage error.

@@ -2,13 +2,12 @@
 
 use anyhow::Context;
 use dlog_client::Client;
-use dlog_client::encryption::{Decryption, PrivateKey};
+use dlog_client::encryption::Decryption;
 use dlog_client::queue::{Queue, Settled, Verdict};
 use dlog_core::TopicName;
 use dlog_core::queue::{JOBS_MAX, Receipt, check_settling};
 use dlog_core::text::escape;
-use dlog_format::cli::keys::{public_keys, refused};
-use dlog_format::cli::{ClientArgs, Output, runtime};
+use dlog_format::cli::{ClientArgs, Output, keys, runtime};
 use dlog_format::exit::{Exit, ExitError};
 use dlog_format::show::queue::{JobJson, ResultsJson};
 use dlog_format::{out, units};
@@ -59,14 +58,7 @@ impl TakerArgs {
     }
 
     fn decryption(&self, unverified: Arc<AtomicU64>) -> anyhow::Result<Decryption> {
-        let keys = self.decrypt_with.iter().map(PrivateKey::read).collect::<Result<Vec<_>, _>>();
-        let mut decryption = keys.and_then(Decryption::with).map_err(refused("--decrypt-with"))?;
-        if !self.trust.is_empty() {
-            decryption = decryption.trust(public_keys("--trust", &self.trust)?);
-        }
-        if let Some(topic) = &self.from_topic {
-            decryption = decryption.from_topic(topic.as_str()).map_err(refused("--from-topic"))?;
-        }
+        let decryption = keys::decryption(&self.decrypt_with, &self.trust, self.from_topic.as_ref())?;
         Ok(decryption.skip_unverified(move |record| {
             unverified.fetch_add(1, Ordering::Relaxed);
             out::note(format!("a job was released: {record}"));
