@@ -11,18 +11,22 @@ pub(super) use letters::progress_of;
 use super::each::{self, each};
 use super::{group, queue_losses};
 use anyhow::Context;
-use dlog_client::queue::{QueueSettings, Verdict};
-use dlog_client::{Isolation, v1};
+use dlog_client::queue::{QueueDescription, QueueSettings, Verdict};
+use dlog_client::{Admin, Error, Isolation, v1};
 use dlog_core::TopicName;
 use dlog_core::text::{self, escape};
 use dlog_format::cli::args::{Confirm, ShowArgs};
 use dlog_format::cli::{ClientArgs, Output, runtime};
 use dlog_format::exit::{Exit, ExitError};
 use dlog_format::records::range::From;
+use dlog_format::retries::{Pauses, Retries};
 use dlog_format::show::queue::{QueueJson, describe_text};
 use dlog_format::show::to_value;
 use dlog_format::{out, units};
 use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout_at};
+
+const ELECTION_PAUSES: Pauses = Duration::from_millis(50)..=Duration::from_secs(1);
 
 #[derive(clap::Subcommand, Debug)]
 pub enum QueueCommand {
@@ -248,13 +252,31 @@ fn change(args: &ChangeArgs, mode: v1::QueueMode) -> anyhow::Result<Exit> {
     })
 }
 
+/// Describes a queue, and waits until `deadline` for partitions that have no leader, as after a restart.
+async fn count_jobs(admin: &Admin, queue: &str, deadline: Instant) -> Result<QueueDescription, Error> {
+    let mut found = admin.describe_queue(queue).await?;
+    let Some(first) = found.partitions.iter().find(|one| one.jobs.ready.is_none()) else { return Ok(found) };
+    out::note(format!("waiting for the leader of {}/{}", first.topic, first.partition));
+    let mut retries = Retries::new(ELECTION_PAUSES);
+    let repeat = async {
+        while found.jobs.ready.is_none() {
+            sleep(retries.next_pause()).await;
+            found = admin.describe_queue(queue).await?;
+        }
+        Ok::<_, Error>(())
+    };
+    // The counts of the other partitions are still worth printing at the deadline.
+    timeout_at(deadline, repeat).await.unwrap_or(Ok(()))?;
+    Ok(found)
+}
+
 async fn describe(args: DescribeArgs) -> anyhow::Result<Exit> {
     let admin = args.client.connect().await?.admin();
+    let deadline = Instant::now() + args.client.timeout();
     let mut found = Vec::new();
     let exit = each(&args.queues, async |queue| {
-        found.push(
-            admin.describe_queue(queue).await.with_context(|| format!("can't describe queue {}", escape(queue)))?,
-        );
+        let counted = count_jobs(&admin, queue, deadline).await;
+        found.push(counted.with_context(|| format!("can't describe queue {}", escape(queue)))?);
         Ok(())
     });
     let exit = exit.await?;

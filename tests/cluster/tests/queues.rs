@@ -12,7 +12,8 @@ mod workers;
 use dlog_client::queue::Verdict;
 use dlog_client::{Client, ClientOptions};
 use dlog_cluster_tests::kafka::{Kafka, text};
-use dlog_cluster_tests::{Cluster, Ran, Turn, wait};
+use dlog_cluster_tests::process::Process;
+use dlog_cluster_tests::{Cluster, Ran, Turn, verb, wait};
 use kafka_protocol::messages::FindCoordinatorRequest;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,7 +47,7 @@ fn with_queue(turn: &Turn, numbers: u64, flags: &str) -> Cluster {
 }
 
 fn describe(cluster: &Cluster) -> Value {
-    ok(cluster, "queue describe q -o json").json()
+    ok(cluster, "queue describe q -o json --timeout 60s").json()
 }
 
 /// Waits until `q` has these numbers of jobs, and none in any other state.
@@ -171,6 +172,9 @@ fn a_partition_without_a_leader_stops_no_other_and_is_never_shown_as_empty() {
     assert_eq!(taken, [1, 2]);
     let failed = dlog(&cluster, "queue take q --timeout 2s").expect_code(1);
     assert!(failed.expect_says(&["taking jobs"]).stdout.is_empty());
+    let mut command = verb::command(&cluster.servers());
+    let mut patient =
+        Process::start(command.args("queue describe q --timeout 5m".split(' ')), &turn.dir().join("said"));
     assert_eq!(dlog(&cluster, "queue describe q -o json").expect_code(1).json()["ready"], Value::Null);
     ok(&cluster, "topic delete t --dry-run").expect_says(&["warning: ", " queue "]);
     // On a busy machine, the timeout may cut an attempt short.
@@ -180,6 +184,8 @@ fn a_partition_without_a_leader_stops_no_other_and_is_never_shown_as_empty() {
     });
     refused.expect_says(&["t/0", "nothing was changed"]);
     cluster.restart(dead);
+    assert_eq!(patient.wait("the description ends", wait::LONG).code(), Some(0), "{}", patient.stderr());
+    assert_eq!(patient.stderr().matches("waiting for the leader of t/0").count(), 1, "{}", patient.stderr());
     assert_eq!(numbers(&take(&cluster, "--timeout 60s")), [0]);
     cluster.finish();
 }

@@ -117,7 +117,6 @@ pub fn count(life: &mut Life) {
     let [ready, locked, delayed, dead] =
         [State::Ready, State::Locked, State::Delayed, State::Dead].map(|state| offsets_in(&life.jobs, state).len());
     let wanted = json!([ready, locked, delayed, dead, 0, 0]);
-    // The number of ready jobs is unknown during an election.
     wait::until_ok(&format!("{QUEUE} counts {wanted}"), wait::LONG, || {
         let found = life.user(&format!("queue describe {QUEUE} -o json --timeout 60s")).ok().json();
         let counts = ["ready", "locked", "delayed", "dead", "dying", "lost"].map(|state| found[state].clone());

@@ -33,12 +33,12 @@ pub fn finish_a_topic(life: &mut Life) {
             queue.settle(jobs.iter().map(|job| (&job.receipt, Verdict::Accept))).await?;
             finished.extend(jobs.iter().map(|job| (job.partition, job.offset.0, job.record.timestamp.0)));
         }
-        Ok::<_, Error>((finished, client.admin().describe_queue(QUEUE).await?.jobs))
+        Ok::<_, Error>(finished)
     };
-    let (mut finished, left) =
-        tokio::runtime::Runtime::new().expect("a runtime").block_on(work).expect("the queue works");
+    let mut finished = tokio::runtime::Runtime::new().expect("a runtime").block_on(work).expect("the queue works");
     finished.sort_unstable();
     assert_eq!(finished, wanted);
-    assert_eq!((left.ready, left.locked + left.delayed + left.dead + left.lost), (Some(0), 0));
+    let left = life.user(&format!("queue describe {QUEUE} -o json --timeout 60s")).ok().json();
+    assert!(["ready", "locked", "delayed", "dead", "lost"].iter().all(|state| left[state] == 0), "{left}");
     life.step(format!("queue delete {QUEUE} --yes"));
 }

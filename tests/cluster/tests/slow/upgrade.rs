@@ -189,7 +189,13 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
         assert_eq!(by_old(format!("kv get {topic}-table key --timeout 60s")).text(), topic);
         let rest = by_old(format!("consume {topic} -g {topic} --share --timeout 60s"));
         assert_eq!(rest.text().lines().count(), 501, "the group goes on where the new version left it");
-        assert_eq!(by_old(format!("queue describe {topic}-jobs -o json --timeout 60s")).json()["locked"], 1);
+        // The old command doesn't wait for an election.
+        let line = format!("queue describe {topic}-jobs -o json --timeout 60s");
+        let described = wait::until_ok("the old version describes the queue", wait::LONG, || {
+            let ran = Verb::of(&old, &cluster.servers(), line.split(' ')).run();
+            if ran.code == Some(0) { Ok(ran.json()) } else { Err(ran.stderr) }
+        });
+        assert_eq!(described["locked"], 1);
     }
     replace_all(&mut cluster, &new, &mut producing, false);
 
