@@ -4,6 +4,7 @@
 
 mod built_in;
 mod decode;
+mod descriptor;
 mod encode;
 mod files;
 mod forms;

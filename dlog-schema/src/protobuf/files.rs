@@ -1,7 +1,7 @@
 //! Parses a `.proto` file and its imports. A registry has each as text, or as a descriptor in
 //! base64.
 
-use super::built_in;
+use super::{built_in, descriptor};
 use crate::Schema;
 use crate::error::{Error, Result};
 use crate::limits::{self, PROTO_LEVELS_MAX};
@@ -65,7 +65,7 @@ pub fn parse(schema: &Schema, import: impl Fn(&str) -> Option<String>) -> Result
 impl File {
     /// Adds its declarations to those of the earlier files.
     fn parse(name: &str, text: &str, declarations: &mut usize) -> Result<File> {
-        if let Some(proto) = descriptor(text) {
+        if let Some(proto) = decode_descriptor(text, declarations)? {
             return Ok(File { name: name.to_owned(), proto, origin: Origin::Descriptor });
         }
         *declarations += count_declarations(text)?;
@@ -92,8 +92,12 @@ fn layout_of(file: &FileDescriptorProto) -> FileDescriptorProto {
     }
 }
 
-fn descriptor(text: &str) -> Option<FileDescriptorProto> {
-    FileDescriptorProto::decode(BASE64_STANDARD.decode(text.trim()).ok()?.as_slice()).ok()
+fn decode_descriptor(text: &str, declarations: &mut usize) -> Result<Option<FileDescriptorProto>> {
+    let Ok(bytes) = BASE64_STANDARD.decode(text.trim()) else { return Ok(None) };
+    let Some(count) = descriptor::count_declarations(&bytes) else { return Ok(None) };
+    *declarations += count;
+    limits::check_declarations(*declarations)?;
+    Ok(FileDescriptorProto::decode(bytes.as_slice()).ok())
 }
 
 /// Counts the blocks, statements and items of lists, and checks the levels of brackets.

@@ -111,12 +111,12 @@ fn fixed<const N: usize>(data: &mut &[u8]) -> Result<[u8; N]> {
     data.split_off(..N).and_then(|bytes| bytes.try_into().ok()).ok_or_else(Error::cut_short)
 }
 
-fn tag(data: &mut &[u8]) -> Result<(u32, WireType)> {
+pub(super) fn tag(data: &mut &[u8]) -> Result<(u32, WireType)> {
     prost::encoding::decode_key(data).map_err(|_| malformed("a tag is invalid"))
 }
 
 /// Passes over the content after a tag. Returns how many bytes were left at its start and its end.
-fn skip(data: &mut &[u8], (number, wire_type): (u32, WireType), level: usize) -> Result<[usize; 2]> {
+pub(super) fn skip(data: &mut &[u8], (number, wire_type): (u32, WireType), level: usize) -> Result<[usize; 2]> {
     let before = data.len();
     let length = match wire_type {
         WireType::Varint => return varint(data).map(|_| [before, data.len()]),

@@ -1,6 +1,7 @@
 //! Protobuf.
 
 use super::{assert_refused, compile, decode, encode, round_trip};
+use base64::prelude::{BASE64_STANDARD, Engine};
 use dlog_schema::{Codec, Forms, Frame, Kind};
 
 fn of_fields(fields: &str) -> Codec {
@@ -137,6 +138,21 @@ fn only_a_file_whose_layout_is_in_doubt_is_refused() {
     assert_refused(file("message M { A a = 1; } message A {} enum A { X = 0; }"), "defined twice");
     assert_refused(file("import 'a.proto'; message M { A a = 1; }"), "no file a.proto");
     assert_refused(file(&format!("enum E {{ {} }}", "A=0;".repeat(200_000))), "declarations");
+}
+
+#[test]
+fn a_descriptor_has_the_same_limit_of_declarations_as_text() {
+    let within = |content: Vec<u8>, number: &u32| {
+        let mut outer = Vec::new();
+        prost::encoding::bytes::encode(*number, &content, &mut outer);
+        outer
+    };
+    // These lead to messages, nested fields, values of enums, methods, options and places of tokens.
+    for path in [&[4][..], &[4, 3, 2], &[5, 2], &[6, 2], &[4, 2, 8, 999], &[9, 1]] {
+        let (last, outer) = path.split_last().expect("a number");
+        let file = outer.iter().rfold(within(Vec::new(), last).repeat(200_001), within);
+        assert_refused(compile(Kind::Protobuf, &BASE64_STANDARD.encode(file), &[]), "declarations");
+    }
 }
 
 #[test]
