@@ -292,7 +292,7 @@ impl ProduceArgs {
             if let Some(InputError::Encoded { what }) = error.downcast_ref() {
                 let (_, decode) = what.facts();
                 let decode = match is_stdin(path) {
-                    true => format!("… | {decode}"),
+                    true => format!("… | {}", what.filter()),
                     false => format!("{decode} {}", advice::shell_line(&[path.display().to_string()])),
                 };
                 error = ExitError::usage(format!(

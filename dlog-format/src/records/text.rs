@@ -54,6 +54,15 @@ impl Encoded {
             Encoded::Avro => ("an Avro file", "avro-tools tojson"),
         }
     }
+
+    /// The command that decodes this format from its standard input.
+    pub const fn filter(self) -> &'static str {
+        match self {
+            Encoded::Zip => "funzip",
+            Encoded::Avro => "avro-tools tojson -",
+            _ => self.facts().1,
+        }
+    }
 }
 
 /// The text without its byte-order mark.

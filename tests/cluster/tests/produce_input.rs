@@ -35,7 +35,7 @@ const MEANT: [Meant<'_>; 12] = [
 /// Input, options, and what the error names.
 type Helped<'a> = (&'a [u8], &'a [&'a str], &'a [&'a str]);
 
-const HELPED: [Helped<'_>; 12] = [
+const HELPED: [Helped<'_>; 14] = [
     (b"{\"value\":\"v\",\"timestamp\":1766400000}", &["--format", "json"], &["seconds", "--timestamp-unit s"]),
     (b"{\"id\":1}\r{\"id\":2}\n{\"id\":3}\n", &["--key-json", "/id"], &["carriage returns", r"`tr '\r' '\n'`"]),
     (b"{\n  \"id\": 1\n}\n", &["--key-json", "/id"], &["line 1:", "`jq -c .`"]),
@@ -47,6 +47,8 @@ const HELPED: [Helped<'_>; 12] = [
     (b"{\"id\":\"M\xfcller\"}\n", &["--key-json", "/id"], &["isn't UTF-8", "`iconv -f CP1252 -t UTF-8`"]),
     (b"{\"value\":\"M\xfcller\"}\n", &["--format", "json"], &["isn't UTF-8", "`iconv -f CP1252 -t UTF-8`"]),
     (b"\xff\xfea\0\n\0", &[], &["UTF-16", "`… | iconv -f UTF-16 -t UTF-8 | ", "dlog produce t`"]),
+    (b"PK\x03\x04\n", &[], &["zip archive", "`… | funzip | "]),
+    (b"Obj\x01\n", &[], &["Avro file", "`… | avro-tools tojson - | "]),
     (b"", &["my", "text", "-k", "a"], &["can't open my", "`echo 'my text' | ", "dlog produce t -k a`"]),
 ];
 
