@@ -108,6 +108,23 @@ fn administer(cluster: &Cluster, name: &str) {
     cluster.dlog(["node", "undrain", "n2", "--wait"]).ok();
 }
 
+/// The old version finds what [`administer`] has left under this name.
+fn assert_old_continues(cluster: &Cluster, old: &Path, topic: &str) {
+    let read = Verb::of(old, &cluster.servers(), ["consume", topic]).ok();
+    assert_eq!(read.text().lines().count(), 2_001, "the old version reads what the new one wrote");
+    let by_old = |line: String| Verb::of(old, &cluster.servers(), line.split(' ')).ok();
+    assert_eq!(by_old(format!("kv get {topic}-table key --timeout 60s")).text(), topic);
+    let rest = by_old(format!("consume {topic} -g {topic} --share --timeout 60s"));
+    assert_eq!(rest.text().lines().count(), 501, "the group goes on where the new version left it");
+    // The old command doesn't wait for an election.
+    let line = format!("queue describe {topic}-jobs -o json --timeout 60s");
+    let described = wait::until_ok("the old version describes the queue", wait::LONG, || {
+        let ran = Verb::of(old, &cluster.servers(), line.split(' ')).run();
+        if ran.code == Some(0) { Ok(ran.json()) } else { Err(ran.stderr) }
+    });
+    assert_eq!(described["locked"], 1);
+}
+
 /// The running version uploads part number `step` of the input. Then the command line of the old
 /// version reads all parts so far, most of them from the store.
 fn tier_more(cluster: &Cluster, input: &Input, step: usize, old: &Path) {
@@ -183,19 +200,7 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
     administer(&cluster, "again");
     replace_all(&mut cluster, &old, &mut producing, false);
     for topic in ["mixed", "upgraded", "again"] {
-        let read = Verb::of(&old, &cluster.servers(), ["consume", topic]).ok();
-        assert_eq!(read.text().lines().count(), 2_001, "the old version reads what the new one wrote");
-        let by_old = |line: String| Verb::of(&old, &cluster.servers(), line.split(' ')).ok();
-        assert_eq!(by_old(format!("kv get {topic}-table key --timeout 60s")).text(), topic);
-        let rest = by_old(format!("consume {topic} -g {topic} --share --timeout 60s"));
-        assert_eq!(rest.text().lines().count(), 501, "the group goes on where the new version left it");
-        // The old command doesn't wait for an election.
-        let line = format!("queue describe {topic}-jobs -o json --timeout 60s");
-        let described = wait::until_ok("the old version describes the queue", wait::LONG, || {
-            let ran = Verb::of(&old, &cluster.servers(), line.split(' ')).run();
-            if ran.code == Some(0) { Ok(ran.json()) } else { Err(ran.stderr) }
-        });
-        assert_eq!(described["locked"], 1);
+        assert_old_continues(&cluster, &old, topic);
     }
     replace_all(&mut cluster, &new, &mut producing, false);
 
