@@ -6,8 +6,6 @@
 
 pub mod base;
 
-pub mod metrics;
-
 pub mod auth;
 
 mod tier;

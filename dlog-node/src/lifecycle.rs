@@ -20,7 +20,6 @@ use crate::cluster::{
     ages, auth_rules, clocks, compare, confirmations, indexing, joining, lag, leaders, leadership, links, planner,
     registration, removed_files, sampling, tier_watch, tiering, transactions, upgrade, voters,
 };
-use crate::metrics::Metrics;
 use crate::peer::address_book::AddressBook;
 use crate::peer::arrivals::Arrivals;
 use crate::peer::hello::HelloCheck;
@@ -36,6 +35,7 @@ use crate::state::ids::Ids;
 use anyhow::Context;
 use dlog_core::NodeId;
 use dlog_memory::Memory;
+use dlog_metrics::Metrics;
 use dlog_replication::{Catalogue, PeerTable};
 use dlog_storage::directory::boots;
 use dlog_storage::{DirectoryLock, Identity, OsDisk};

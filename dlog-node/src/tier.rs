@@ -8,10 +8,10 @@ mod parts;
 pub mod remote;
 
 use crate::base::config::NodeConfig;
-use crate::metrics::Metrics;
 use cache::Cache;
 use dlog_core::error::{ErrorCode, ErrorDetail, ErrorReason, Stage, TIERED_STORAGE};
 use dlog_core::{ClusterId, LogId};
+use dlog_metrics::Metrics;
 use dlog_tier::{Object, Origin, StoreError};
 pub use flight::Flight;
 pub use parts::Batches;

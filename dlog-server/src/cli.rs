@@ -152,7 +152,7 @@ impl Cli {
 /// Runs the command and gives its exit code.
 pub fn run(cli: Cli) -> ExitCode {
     // Nodes need many file descriptors, and so do clients of large clusters.
-    dlog_node::metrics::process::raise_fd_limit();
+    dlog_metrics::process::raise_fd_limit();
     let result = match cli.command {
         Command::Dev(args) => dev::run(args),
         Command::Serve(args) => serve::run(*args),

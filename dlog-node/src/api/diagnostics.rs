@@ -4,8 +4,8 @@
 use super::metrics_page::Page;
 use crate::base::config::{NodeConfig, TierConfig};
 use crate::cluster::readiness::Readiness;
-use crate::metrics::render::Format;
 use crate::state::context::NodeContext;
+use dlog_metrics::render::Format;
 use dlog_protocol::v1::DiagnoseResponse;
 use std::sync::Arc;
 use std::time::Duration;
@@ -104,15 +104,20 @@ fn duration(duration: Duration) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metrics::Stall;
+    use crate::base::clock::wall_clock;
     use crate::testing::PlayedNode;
+    use dlog_metrics::Stall;
 
     #[tokio::test]
     async fn it_has_the_metrics_the_settings_and_the_last_stalls() {
         let dir = tempfile::tempdir().expect("a folder");
         let node = PlayedNode::start(dir.path());
         for ms in 100..=250 {
-            node.context.metrics.stalled(Stall { cause: "ballast", beside: "nothing" }, Duration::from_millis(ms));
+            node.context.metrics.stalled(
+                Stall { cause: "ballast", beside: "nothing" },
+                Duration::from_millis(ms),
+                wall_clock(),
+            );
         }
         let answer = Diagnostics::new(Arc::clone(&node.readiness), vec![("http", "off".into())]).answer(&node.context);
         assert_eq!(Vec::from_iter(answer.stalls.iter().map(|stall| stall.duration_ms)), Vec::from_iter(151..=250));

@@ -1,12 +1,12 @@
-//! Measures the figures of [`Recent`](crate::metrics::recent::Recent) every ten seconds.
+//! Measures the figures of [`Recent`](dlog_metrics::recent::Recent) every ten seconds.
 
-use crate::metrics::histogram::Reading;
-use crate::metrics::recent::UNKNOWN;
-use crate::metrics::{Metrics, process};
 use crate::state::context::NodeContext;
 use crate::state::groups::TopicLag;
 use dlog_consensus::Role;
 use dlog_core::{ReplicaId, TopicId};
+use dlog_metrics::histogram::Reading;
+use dlog_metrics::recent::UNKNOWN;
+use dlog_metrics::{Metrics, process};
 use dlog_protocol::Acks;
 use dlog_protocol::v1::RecentFigures;
 use std::collections::BTreeMap;
@@ -134,7 +134,7 @@ pub async fn keep(context: Arc<NodeContext>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metrics::histogram::Histogram;
+    use dlog_metrics::histogram::Histogram;
 
     #[test]
     fn a_lag_with_a_part_missing_is_unknown() {

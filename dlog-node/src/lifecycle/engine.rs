@@ -9,7 +9,6 @@ use crate::base::names::Names;
 use crate::base::trash::Trash;
 use crate::base::version;
 use crate::cluster::confirmations;
-use crate::metrics::Metrics;
 use crate::shard::apply::{self, ApplyMessage, ApplySenders, StateMachine};
 use crate::shard::confirmation::Confirmation;
 use crate::shard::inbox::{Inbox, NewReplica, ShardMessage};
@@ -24,6 +23,7 @@ use crate::state::machine::{AppliedWatch, CatalogueMachine};
 use crate::tier::Tier;
 use dlog_consensus::{Membership, StateFound};
 use dlog_core::{LogId, LogIndex, ReplicaId, ShardId, Term, limits};
+use dlog_metrics::Metrics;
 use dlog_replication::bootstrap::group_zero_replica;
 use dlog_replication::reconcile::LocalReplica;
 use dlog_replication::{Catalogue, LocalReplicas};
@@ -237,7 +237,7 @@ fn spawn_apply(
 
 /// The part of the disk that isn't for records: the configured reserve, or a fraction of the disk.
 fn space_of(config: &NodeConfig, identity: &Identity) -> SpaceOptions {
-    let of_disk = || crate::metrics::process::disk(&config.data_dir).map_or(0, |(_, size)| size);
+    let of_disk = || dlog_metrics::process::disk(&config.data_dir).map_or(0, |(_, size)| size);
     let reserve = config.disk_reserve.unwrap_or_else(|| SpaceOptions::default_reserve(of_disk()));
     SpaceOptions::of_reserve(reserve, identity.shards)
 }

@@ -6,10 +6,10 @@ use super::inbox::{Inbox, ShardMessage};
 use super::queue::Queue;
 use super::stalls::StallWatch;
 use super::sync_times::SyncTimes;
-use crate::base::clock::Clock;
-use crate::metrics::Metrics;
+use crate::base::clock::{Clock, wall_clock};
 use crate::shard::synced::SyncedGroups;
 use dlog_core::{MonotonicTime, ShardId, Space, SpaceLevel};
+use dlog_metrics::Metrics;
 use dlog_shard::{Committed, Committer, CommitterMessage, CommitterOutput, CommitterPort, DiskLoad, FlusherMessage};
 use dlog_storage::{OsDisk, StorageError};
 use std::sync::{Arc, mpsc};
@@ -98,7 +98,7 @@ impl CommitterPort for Port {
                 if synced {
                     channels.metrics.append.observe_duration(channels.clock.now().since(since));
                     if let Some((stall, took)) = channels.stalls.finished(since) {
-                        channels.metrics.stalled(stall, took);
+                        channels.metrics.stalled(stall, took, wall_clock());
                     }
                 }
             }

@@ -7,7 +7,6 @@ pub mod tiered;
 mod transactions;
 
 use crate::base::names::Names;
-use crate::metrics::Traffic;
 use crate::shard::errands::Errands;
 use crate::shard::inbox::{Inbox, ShardMessage};
 use crate::shard::repair::RepairMessage;
@@ -19,6 +18,7 @@ use dlog_consensus::Role;
 use dlog_core::table::Coverage;
 use dlog_core::transaction::AbortIndex;
 use dlog_core::{LogId, LogIndex, NodeId, Offset, ReplicaId};
+use dlog_metrics::Traffic;
 use dlog_protocol::v1::{NodeTrouble, SalvageRequest};
 use dlog_recovery::salvage::Salvage;
 use dlog_shard::Tail;

@@ -2,12 +2,12 @@
 //! other replicas are still intact.
 
 use crate::base::clock::Clock;
-use crate::metrics::Metrics;
 use crate::shard::inbox::ShardMessage;
 use crate::shard::repair::RepairMessage;
 use crate::shard::replicas::{ReplicaHandle, Replicas};
 use crate::shard::{ShardHandle, background_share};
 use dlog_core::limits::{SCRUB_BYTES_PER_SECOND, SCRUB_EVERY_SECONDS};
+use dlog_metrics::Metrics;
 use dlog_shard::Pacer;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};

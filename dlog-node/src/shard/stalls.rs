@@ -4,8 +4,8 @@
 //! A stall is a time in which writes wait and no group becomes durable. A long queue that moves is
 //! load, not a stall.
 
-use crate::metrics::Stall;
 use dlog_core::MonotonicTime;
+use dlog_metrics::Stall;
 use dlog_shard::Work;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};

@@ -15,7 +15,6 @@ use super::sync_times::SyncTimes;
 use crate::base::clock::agreement::ClockAgreement;
 use crate::base::clock::{Clock, wall_clock};
 use crate::base::random::random_seed;
-use crate::metrics::Metrics;
 use crate::shard::apply::ApplySenders;
 use crate::shard::confirmation::Confirmation;
 use crate::shard::outbox::Outboxes;
@@ -26,6 +25,7 @@ use dlog_consensus::{DamagedReplica, Host};
 use dlog_core::limits::SEGMENTS_BEHIND_BYTES_MAX;
 use dlog_core::write::RestoredReplica;
 use dlog_core::{LogId, ReplicaId, ShardId};
+use dlog_metrics::Metrics;
 use dlog_replication::reconcile::LocalReplica;
 use dlog_shard::{
     Backlog, BudgetOptions, Committer, CommitterMessage, CommitterOptions, Flusher, Loaded, RestoreError, StatesFound,

@@ -8,12 +8,12 @@ mod gate;
 mod tests;
 
 use crate::base::config::TierConfig;
-use crate::metrics::Metrics;
-use crate::metrics::tier::Request;
 use anyhow::Context;
 use bytes::Bytes;
 use dlog_core::byte_rate::ByteRate;
 use dlog_core::{ClusterId, NodeId};
+use dlog_metrics::Metrics;
+use dlog_metrics::tier::Request;
 use dlog_protocol::v1::TierCheck;
 use dlog_store::ObjectStore;
 use dlog_tier::{Listed, Store, StoreError, keys};

@@ -13,7 +13,7 @@ use crate::net::limiter::ConnectionSlot;
 use bytes::Bytes;
 use dlog_core::limits;
 use dlog_memory::{Pool, RESERVATION_BYTES_MAX, Reservation, heavy};
-use dlog_node::metrics::kafka::{Connected, Program};
+use dlog_metrics::kafka::{Connected, Program};
 use dlog_protocol::wire::Wire;
 use kafka_protocol::messages::{ApiKey, ApiVersionsRequest};
 use std::convert::Infallible;

@@ -2,8 +2,8 @@
 
 use super::Broker;
 use dlog_core::PartitionIndex;
+use dlog_metrics::process;
 use dlog_node::auth::Permission;
-use dlog_node::metrics::process;
 use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use kafka_protocol::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,

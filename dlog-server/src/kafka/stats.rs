@@ -1,7 +1,7 @@
 //! Counts the requests and errors of Kafka's clients.
 
 use super::apis::APIS;
-use dlog_node::metrics::kafka::KafkaStats;
+use dlog_metrics::kafka::KafkaStats;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::ApiKey;
 use std::ops::Range;
@@ -35,7 +35,7 @@ fn index_of(key: ApiKey) -> Option<usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use dlog_node::metrics::kafka::Program;
+    use dlog_metrics::kafka::Program;
 
     #[test]
     fn errors_are_counted_by_name() {

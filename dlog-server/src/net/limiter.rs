@@ -6,7 +6,7 @@
 //! replace only each other's connections, and a client that sends a request at once is always
 //! accepted. A connection that has made a request is never closed for another one.
 
-use dlog_node::metrics::connections::{ConnectionStats, RejectReason};
+use dlog_metrics::connections::{ConnectionStats, RejectReason};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, Ordering};

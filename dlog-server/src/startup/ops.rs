@@ -4,8 +4,8 @@
 use crate::net::incoming;
 use crate::net::limiter::{ConnectionLimiter, ListenerLimits};
 use crate::net::settling::Settling;
+use dlog_metrics::render::Format;
 use dlog_node::api::metrics_page::Page;
-use dlog_node::metrics::render::Format;
 use std::convert::Infallible;
 use std::future::{Future, Ready, ready};
 use std::sync::Arc;

@@ -3,10 +3,10 @@
 use crate::kafka;
 use crate::startup::{dev_directory, listeners, ops};
 use dlog_http::settings::{HttpConfig, HttpMode};
+use dlog_metrics::Metrics;
 use dlog_node::base::config::{ClientListener, NodeConfig};
 use dlog_node::base::listen_on::ListenOn;
 use dlog_node::lifecycle::{Node, Starting};
-use dlog_node::metrics::Metrics;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;

@@ -1,8 +1,8 @@
 //! The statistics of this node.
 
-use crate::metrics::kafka::Program;
-use crate::metrics::process;
 use crate::state::context::NodeContext;
+use dlog_metrics::kafka::Program;
+use dlog_metrics::process;
 use dlog_protocol::v1::{self, NodeStatsResponse};
 use hdrhistogram::Histogram;
 

@@ -1,9 +1,9 @@
 //! The problems of this node's disks.
 
-use crate::metrics::process;
 use crate::state::context::NodeContext;
 use dlog_core::limits::{JOURNAL_FILE_BYTES, JOURNAL_FILES_MAX};
 use dlog_core::{Inodes, Space};
+use dlog_metrics::process;
 use dlog_protocol::v1::NodeTrouble;
 use std::time::Duration;
 

@@ -3,12 +3,12 @@
 
 use super::{Answer, Filtering, PartitionReader, Read, filling};
 use crate::base::errors::{no_memory, out_of_range};
-use crate::metrics::Traffic;
 use bytes::Bytes;
 use dlog_core::batch::BATCH_HEADER_BYTES;
 use dlog_core::error::ErrorDetail;
 use dlog_core::{Offset, TimestampMs};
 use dlog_memory::Reservation;
+use dlog_metrics::Traffic;
 use dlog_protocol::gaps;
 use dlog_shard::read::{drop_hidden, trim};
 use dlog_storage::BatchRead;

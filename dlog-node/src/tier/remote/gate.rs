@@ -4,7 +4,7 @@
 //! Failures are kept for each kind of request. A store that is full or read-only passes every
 //! verification; it must still show in health, and its old records must stay readable.
 
-use crate::metrics::tier::Request;
+use dlog_metrics::tier::Request;
 use dlog_tier::StoreError;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

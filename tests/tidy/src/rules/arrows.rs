@@ -25,6 +25,7 @@ const STORE: &str = "dlog-store";
 const PROTOCOL: &str = "dlog-protocol";
 const CLIENT: &str = "dlog-client";
 const MEMORY: &str = "dlog-memory";
+const METRICS: &str = "dlog-metrics";
 const NODE: &str = "dlog-node";
 const FORMAT: &str = "dlog-format";
 const HTTP: &str = "dlog-http";
@@ -48,9 +49,10 @@ const PLACES: &[Place] = &[
     Place { name: STORE, uses: &[CORE, PROTOCOL], runtime: true },
     Place { name: CLIENT, uses: &[CORE, PROTOCOL], runtime: true },
     Place { name: MEMORY, uses: &[CORE], runtime: true },
+    Place { name: METRICS, uses: &[CORE, REPLICATION, SHARD, PROTOCOL], runtime: true },
     Place {
         name: NODE,
-        uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, SHARD, GROUPS, TIER, RECOVERY, STORE, PROTOCOL, MEMORY],
+        uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, SHARD, GROUPS, TIER, RECOVERY, STORE, PROTOCOL, MEMORY, METRICS],
         runtime: true,
     },
     Place { name: FORMAT, uses: &[CORE, SCHEMA, PROTOCOL, CLIENT], runtime: true },
@@ -71,6 +73,7 @@ const PLACES: &[Place] = &[
             PROTOCOL,
             CLIENT,
             MEMORY,
+            METRICS,
             NODE,
             FORMAT,
             HTTP,

@@ -14,8 +14,8 @@ pub mod recent;
 pub mod render;
 pub mod tier;
 
-use crate::base::clock::wall_clock;
-use crate::metrics::connections::ConnectionStats;
+use crate::connections::ConnectionStats;
+use dlog_core::TimestampMs;
 use dlog_core::error::ErrorCode;
 use dlog_protocol::Acks;
 use dlog_protocol::v1::RecentStall;
@@ -201,14 +201,14 @@ impl Metrics {
     }
 
     /// Counts and remembers a stall that has just ended.
-    pub fn stalled(&self, stall: Stall, took: Duration) {
+    pub fn stalled(&self, stall: Stall, took: Duration, now: TimestampMs) {
         *self.stalls.lock().expect("no holder panics").entry(stall).or_default() += 1;
         let mut recent = self.recent_stalls.lock().expect("no holder panics");
         if recent.len() == RECENT_STALLS_MAX {
             recent.pop_front();
         }
         recent.push_back(RecentStall {
-            ended_at_ms: wall_clock().0,
+            ended_at_ms: now.0,
             duration_ms: took.as_millis() as u64,
             cause: stall.cause.to_owned(),
             beside: stall.beside.to_owned(),

@@ -13,7 +13,7 @@ const SAMPLES_MAX: usize = 360;
 /// The most topics with a series, and the most groups.
 const SERIES_MAX: usize = 1000;
 /// A lag that this node doesn't know.
-pub(crate) const UNKNOWN: i64 = -1;
+pub const UNKNOWN: i64 = -1;
 
 /// The figures, newest first.
 #[derive(Debug, Default)]
@@ -48,7 +48,7 @@ fn note<K: Ord + Clone, T: Ord + Copy>(all: &mut BTreeMap<K, VecDeque<T>>, new: 
 
 impl Recent {
     /// Adds a sample of the node, of the records in and out of its topics, and of its groups' lags.
-    pub(crate) fn add(&self, node: RecentFigures, topics: BTreeMap<TopicId, (u32, u32)>, lags: BTreeMap<String, i64>) {
+    pub fn add(&self, node: RecentFigures, topics: BTreeMap<TopicId, (u32, u32)>, lags: BTreeMap<String, i64>) {
         let mut hour = self.0.lock().expect("no holder panics");
         hour.node.push_front(node);
         hour.node.truncate(SAMPLES_MAX);

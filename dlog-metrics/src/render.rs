@@ -121,8 +121,8 @@ fn older(page: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metrics::families;
-    use crate::metrics::histogram::Histogram;
+    use crate::families;
+    use crate::histogram::Histogram;
 
     fn samples() -> Vec<Sample> {
         let histogram = Histogram::new(families::GROUP_WRITES_BOUNDS);
