@@ -117,7 +117,7 @@ pub struct Metrics {
     pub compaction_passes: Count,
     /// Bytes of the chunks that they have committed.
     pub compaction_copied_bytes: Count,
-    /// Transactions that coordinators here have decided, by [`dlog_groups::message::Decision`].
+    /// Transactions that coordinators here have decided, by `dlog_groups::message::Decision`.
     pub transactions: [Count; 3],
     /// Bytes that the scrub read.
     pub scrub_bytes: Count,
