@@ -15,6 +15,7 @@
 //! | 5 | those of the list below; version 0.4.0 |
 //! | 6 | those of the list below; version 0.5.0 |
 //! | 7 | those of the list below; version 0.6.0 |
+//! | 8 | the same as at level 7; version 0.7.0 |
 //!
 //! Level 3 allows:
 //! - several listeners: [`RegisterNode::further_client_addresses`](crate::RegisterNode)
@@ -64,9 +65,9 @@ use crate::settings::level_of;
 /// The level that this version supports. A new kind of command, a new field of a command or a new
 /// key of the state store needs the next level and a row in the table above. Each release has its
 /// own level, which shows whether the upgrade to it was finished.
-pub const LEVEL: u32 = 7;
+pub const LEVEL: u32 = 8;
 /// The level that the release before supports.
-pub const LEVEL_BEFORE: u32 = 6;
+pub const LEVEL_BEFORE: u32 = 7;
 /// The level from which a cluster can be closed, and has an audit.
 pub const LEVEL_OF_ACCESS: u32 = 3;
 /// The level from which logs are compacted.

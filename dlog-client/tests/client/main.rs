@@ -13,4 +13,5 @@ mod released_0_2;
 mod released_0_3;
 mod released_0_4;
 mod released_0_5;
+mod released_0_6;
 mod retries;

@@ -3,6 +3,7 @@
 
 mod version_0_4;
 mod version_0_5;
+mod version_0_6;
 
 use crate::tier;
 use dlog_cluster_tests::{Cluster, Input, NodeOptions, Turn, Verb, wait};
@@ -33,17 +34,18 @@ pub fn unpack(commit: &str, into: &Path) {
 /// Starts the three nodes of a release's directories: their catalogue names these ports.
 #[track_caller]
 fn start_released(dir: &Path, flags: impl Fn(&str) -> Vec<String>) -> Cluster {
-    let options = (1u16..=3).map(|number| {
-        let client = 27_001 + 10 * number;
-        let name = format!("n{number}");
-        NodeOptions { client, peer: client + 1, ops: client + 2, flags: flags(&name), ..NodeOptions::new(dir, &name) }
-    });
-    let options: Vec<NodeOptions> = options.collect();
-    let ports: Vec<u16> = options.iter().flat_map(|node| [node.client, node.peer, node.ops]).collect();
+    let nodes = (1..=3).map(|number| NodeOptions { flags: flags(&format!("n{number}")), ..released_node(dir, number) });
+    Cluster::form(nodes.collect())
+}
+
+/// The options of a node of a release's directories, once its ports are free.
+#[track_caller]
+fn released_node(dir: &Path, number: u16) -> NodeOptions {
+    let client = 27_001 + 10 * number;
     wait::until("nobody else uses the ports", wait::LONG, || {
-        ports.iter().all(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok()).then_some(())
+        (client..=client + 2).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok()).then_some(())
     });
-    Cluster::form(options)
+    NodeOptions { client, peer: client + 1, ops: client + 2, ..NodeOptions::new(dir, &format!("n{number}")) }
 }
 
 /// SHA-256 of everything in a topic as JSON, its lines sorted by bytes.

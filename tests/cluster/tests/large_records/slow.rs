@@ -1,12 +1,12 @@
-//! Large records beside the last release, and under load.
+//! Large records beside version 0.5, and under load.
 
 use super::{BYTES, LARGE, assert_reads, dlog, text};
 use dlog_cluster_tests::usage::Memory;
 use dlog_cluster_tests::{Cluster, NodeOptions, Turn, Verb, binary, skip, wait};
 
 #[test]
-fn settings_of_the_last_release_wait_until_they_are_set_again() {
-    let old = match binary::released() {
+fn settings_of_version_0_5_wait_until_they_are_set_again() {
+    let old = match binary::older("0.5.0") {
         Ok(old) => old,
         Err(why) => return skip("large records in an upgrade", &why),
     };

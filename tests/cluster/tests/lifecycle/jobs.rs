@@ -61,7 +61,7 @@ pub fn work(life: &mut Life) {
     produce(life, 2);
 }
 
-/// Retries the dead jobs if there are several. Until the upgrade is finished, the queue keeps none.
+/// Retries the dead jobs if there are several.
 fn retry_dead(life: &mut Life) {
     let dead = offsets_in(&life.jobs, State::Dead);
     let listed = life.user(&format!("queue jobs {QUEUE} --state dead -o json --timeout 60s")).run();

@@ -65,9 +65,6 @@ fn health_names_the_cures_and_the_last_release_starts_after_a_kill() {
         Cluster::form(vec![NodeOptions { binary: old.clone(), flags, ..NodeOptions::new(turn.dir(), "n1") }]);
     assert_eq!(cluster.nodes[0].terminate(), 0);
     cluster.nodes[0].set_binary(&binary::dlog());
-    cluster.nodes[0].set_flags(&["--journal-dir", &turn.dir().join("journals").to_string_lossy()]);
-    cluster.nodes[0].start();
-    assert!(cluster.nodes[0].wait_end() == 2 && cluster.nodes[0].stderr().contains("finish-upgrade"));
     cluster.nodes[0].set_flags(&[]);
     cluster.restart(0);
     let is_reported = |cluster: &Cluster| {

@@ -176,14 +176,13 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
     replace_each(&mut cluster, &new, &mut producing, |cluster, node| {
         if node == 0 {
             assert_eq!(warnings(cluster), ["versions_differ", "upgrade_unfinished"]);
-            cluster.dlog(["cluster", "finish-upgrade"]).run().expect_code(UNSAFE).expect_says(&["n2 runs dlog 0.5.0"]);
+            cluster.dlog(["cluster", "finish-upgrade"]).run().expect_code(UNSAFE).expect_says(&["n2 runs dlog 0.6.0"]);
             administer(cluster, "mixed");
         }
     });
     assert_eq!(warnings(&cluster), ["upgrade_unfinished"]);
     administer(&cluster, "upgraded");
-    let set_defaults = ["cluster", "defaults", "--config", "retention.ms=7d"];
-    cluster.dlog(set_defaults).run().expect_code(1).expect_says(&["finish-upgrade"]);
+    cluster.dlog(["cluster", "defaults", "--config", "segment.ms=1d"]).ok();
     tier_more(&cluster, &input, 1, &old);
     let plan = cluster.dlog(["cluster", "finish-upgrade", "--dry-run", "-o", "json"]).ok().json();
     let version = env!("CARGO_PKG_VERSION");
@@ -202,6 +201,8 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
     for topic in ["mixed", "upgraded", "again"] {
         assert_old_continues(&cluster, &old, topic);
     }
+    let defaults = Verb::of(&old, &cluster.servers(), ["cluster", "defaults", "-o", "json"]).ok();
+    assert!(defaults.text().contains("86400000"), "{defaults}");
     replace_all(&mut cluster, &new, &mut producing, false);
 
     cluster.dlog(["cluster", "finish-upgrade"]).ok();
@@ -209,7 +210,6 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
     assert_eq!(warnings(&cluster), [""; 0]);
     cluster.dlog(["cluster", "finish-upgrade"]).ok().expect_says(&["no upgrade to finish"]);
     assert_refused(&mut cluster, &old);
-    cluster.dlog(set_defaults).ok();
     tier_more(&cluster, &input, 3, &old);
 
     let produced = producing.finish(Duration::from_secs(300));
