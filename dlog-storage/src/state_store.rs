@@ -18,6 +18,8 @@ mod conformance;
 pub mod memory;
 #[cfg(feature = "rocksdb")]
 pub mod rocks;
+#[cfg(feature = "rocksdb")]
+mod rocks_format;
 
 /// A key and its new value; `None` deletes the key.
 pub type StateChange = (Vec<u8>, Option<Vec<u8>>);

@@ -11,11 +11,12 @@
 
 use crate::error::StorageError;
 use crate::state_store::rocks::told;
+use crate::state_store::rocks_format::pinned_options;
 use dlog_core::limits::MIB;
 use dlog_core::table::Coverage;
 use dlog_core::{ClusterId, Offset, ReplicaId};
 use rocksdb::{
-    BlockBasedIndexType, BlockBasedOptions, BottommostLevelCompaction, Cache, CompactOptions, DB, Options, ReadOptions,
+    BlockBasedIndexType, BlockBasedOptions, BottommostLevelCompaction, Cache, CompactOptions, DB, ReadOptions,
     Snapshot, WriteBatch,
 };
 use std::path::Path;
@@ -95,9 +96,8 @@ impl KeyIndex {
         blocks.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
         blocks.set_bloom_filter(10.0, false);
         blocks.set_partition_filters(true);
-        let mut options = Options::default();
+        let mut options = pinned_options(blocks);
         options.create_if_missing(true);
-        options.set_block_based_table_factory(&blocks);
         options.set_write_buffer_size(WRITE_BUFFER_BYTES);
         options.set_max_open_files(files_max.into());
         options.set_table_cache_num_shard_bits(2);

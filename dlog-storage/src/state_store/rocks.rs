@@ -11,11 +11,12 @@
 
 mod checks;
 
+use super::rocks_format::pinned_options;
 use super::{StateChange, StateStore, check_rises};
 use crate::error::StorageError;
 use bytes::Bytes;
 use dlog_core::{LogIndex, ReplicaId};
-use rocksdb::{DB, DBRecoveryMode, Direction, IteratorMode, Options, WriteBatch, WriteOptions};
+use rocksdb::{BlockBasedOptions, DB, DBRecoveryMode, Direction, IteratorMode, WriteBatch, WriteOptions};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -65,7 +66,7 @@ impl StateDatabase {
             checks::check_manifest(path)?;
         }
         let shown = path.display().to_string();
-        let mut options = Options::default();
+        let mut options = pinned_options(BlockBasedOptions::default());
         options.create_if_missing(true);
         options.set_paranoid_checks(true);
         options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
