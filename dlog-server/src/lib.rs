@@ -1,8 +1,6 @@
 //! The protocols of a node, and the binary `dlog`. Each folder uses only those that are declared
 //! before it.
 
-mod net;
-
 mod grpc;
 
 pub mod kafka;

@@ -1,7 +1,7 @@
 //! The service `dlog.v1.Peer`, which other nodes call.
 
-use crate::net::incoming::ConnectionInfo;
 use dlog_core::error::ErrorDetail;
+use dlog_net::incoming::ConnectionInfo;
 use dlog_node::api::peers::PeerApi;
 use dlog_node::auth::Transport;
 use dlog_protocol::status::to_status;

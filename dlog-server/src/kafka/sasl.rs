@@ -4,10 +4,10 @@
 mod mechanisms;
 
 use super::request::{EncodedResponse, Fault, Request};
-use crate::net::incoming::ConnectionInfo;
 use bytes::BytesMut;
 use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_core::limits::LOGIN_REFUSAL_DELAY;
+use dlog_net::incoming::ConnectionInfo;
 use dlog_node::api::NodeContext;
 use dlog_node::auth::{Auth, Caller};
 use kafka_protocol::ResponseError;

@@ -1,11 +1,11 @@
 //! Connects the HTTP gateway to a node: its settings, and its authentication.
 
-use crate::net::incoming::ConnectionInfo;
 use dlog_client::Router;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_http::authenticator::{Authenticator, Credentials, Identity};
 use dlog_http::settings::HttpConfig;
 use dlog_http::{Gateway, Host};
+use dlog_net::incoming::ConnectionInfo;
 use dlog_node::api::NodeContext;
 use dlog_node::api::direct_routes::DirectRoutes;
 use dlog_node::auth::{Auth, Caller};

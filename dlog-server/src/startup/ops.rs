@@ -1,10 +1,10 @@
 //! HTTP for operators and supervisors: `/livez` (the process answers), `/readyz` (it accepts
 //! writes) and `/metrics`, from the moment that the port is bound.
 
-use crate::net::incoming;
-use crate::net::limiter::{ConnectionLimiter, ListenerLimits};
-use crate::net::settling::Settling;
 use dlog_metrics::render::Format;
+use dlog_net::incoming;
+use dlog_net::limiter::{ConnectionLimiter, ListenerLimits};
+use dlog_net::settling::Settling;
 use dlog_node::api::metrics_page::Page;
 use std::convert::Infallible;
 use std::future::{Future, Ready, ready};

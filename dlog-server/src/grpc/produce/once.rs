@@ -2,12 +2,12 @@
 
 use crate::grpc::log::LogService;
 use crate::grpc::status::to_status;
-use crate::net::incoming::ConnectionInfo;
 use bytes::Bytes;
 use dlog_consensus::Role;
 use dlog_core::error::{ErrorDetail, Stage};
 use dlog_core::partitioner::Partitioner;
 use dlog_core::{BatchBuilder, Codec, PartitionIndex, Record};
+use dlog_net::incoming::ConnectionInfo;
 use dlog_node::api::append::{Acked, AppendError, Submission, submit};
 use dlog_node::api::{NodeContext, kv, lookup, successor};
 use dlog_node::auth::{Caller, Direction, Operation};

@@ -1,7 +1,7 @@
 //! The messages of each SASL mechanism.
 
-use crate::net::incoming::ConnectionInfo;
 use dlog_core::error::ErrorDetail;
+use dlog_net::incoming::ConnectionInfo;
 use dlog_node::auth::{Auth, Caller, Challenged};
 use dlog_protocol::bearer::Bearer;
 use dlog_protocol::scram;

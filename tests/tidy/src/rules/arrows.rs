@@ -27,6 +27,7 @@ const CLIENT: &str = "dlog-client";
 const MEMORY: &str = "dlog-memory";
 const METRICS: &str = "dlog-metrics";
 const NODE: &str = "dlog-node";
+const NET: &str = "dlog-net";
 const FORMAT: &str = "dlog-format";
 const HTTP: &str = "dlog-http";
 const MIRROR: &str = "dlog-mirror";
@@ -55,6 +56,7 @@ const PLACES: &[Place] = &[
         uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, SHARD, GROUPS, TIER, RECOVERY, STORE, PROTOCOL, MEMORY, METRICS],
         runtime: true,
     },
+    Place { name: NET, uses: &[CORE, PROTOCOL, METRICS, NODE], runtime: true },
     Place { name: FORMAT, uses: &[CORE, SCHEMA, PROTOCOL, CLIENT], runtime: true },
     Place { name: HTTP, uses: &[CORE, SCHEMA, PROTOCOL, CLIENT, MEMORY, FORMAT], runtime: true },
     Place { name: MIRROR, uses: &[CORE, REPLICATION, PROTOCOL, CLIENT, FORMAT], runtime: true },
@@ -75,6 +77,7 @@ const PLACES: &[Place] = &[
             MEMORY,
             METRICS,
             NODE,
+            NET,
             FORMAT,
             HTTP,
             TOOLS,
