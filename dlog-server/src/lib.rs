@@ -1,13 +1,13 @@
-//! The protocols of a node, and the binary `dlog`. Each folder uses only those that are declared
+//! A node's listeners and gRPC, and the binary `dlog`. Each folder uses only those that are declared
 //! before it.
 
 mod grpc;
-
-pub mod kafka;
 
 mod startup;
 
 pub mod cli;
 
+#[cfg(test)]
+mod kafka_tests;
 #[cfg(test)]
 mod testing;

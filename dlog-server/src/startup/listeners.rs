@@ -4,7 +4,6 @@
 use crate::grpc::health::HealthService;
 use crate::grpc::methods;
 use crate::grpc::peer_routes::PeerRoutes;
-use crate::kafka;
 use crate::startup::routes;
 use crate::startup::routes::{ClientServices, Routes};
 use dlog_core::limits;
@@ -140,7 +139,7 @@ pub async fn serve(
 
 /// Whether a connection's first four bytes are those of Kafka's protocol or of HTTP/1.
 fn is_short_start(first: &[u8]) -> bool {
-    dlog_http::begins_request(first) || first.try_into().is_ok_and(kafka::begins_request)
+    dlog_http::begins_request(first) || first.try_into().is_ok_and(dlog_kafka::begins_request)
 }
 
 /// Serves a connection for which [`is_short_start`] holds.
@@ -149,7 +148,7 @@ async fn serve_without_tonic(mut connection: Connection, client_services: &Clien
         Ok(length) if !dlog_http::begins_request(connection.first_bytes()) => {
             let (stream, info, slot) = connection.into_bare();
             let listener = info.listener;
-            kafka::Connection::new(stream, info, slot)
+            dlog_kafka::Connection::new(stream, info, slot)
                 .serve(length, || client_services.broker(listener), closing)
                 .await;
         }

@@ -1,6 +1,5 @@
 //! [`Server`]: a node with its listeners.
 
-use crate::kafka;
 use crate::startup::{dev_directory, listeners, ops};
 use dlog_http::settings::{HttpConfig, HttpMode};
 use dlog_metrics::Metrics;
@@ -41,7 +40,7 @@ impl Server {
     /// # Errors
     /// Why it can't start, and what to do.
     pub async fn start(Settings { node, http, is_dev }: Settings) -> anyhow::Result<Server> {
-        let mut starting = Starting::new(node, Metrics::new(kafka::stats::new()))?;
+        let mut starting = Starting::new(node, Metrics::new(dlog_kafka::stats::new()))?;
         if is_dev {
             dev_directory::check(&starting.config.data_dir)?;
         }

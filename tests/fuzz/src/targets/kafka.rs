@@ -2,7 +2,7 @@
 
 use crate::target::{Fix, Target};
 use bytes::Bytes;
-use dlog_server::kafka::request::{Parsed, Request};
+use dlog_kafka::request::{Parsed, Request};
 use kafka_protocol::messages::alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::create_partitions_request::{CreatePartitionsAssignment, CreatePartitionsTopic};
 use kafka_protocol::messages::create_topics_request::{

@@ -32,6 +32,7 @@ const FORMAT: &str = "dlog-format";
 const HTTP: &str = "dlog-http";
 const MIRROR: &str = "dlog-mirror";
 const TOOLS: &str = "dlog-tools";
+const KAFKA: &str = "dlog-kafka";
 const SERVER: &str = "dlog-server";
 const SQL: &str = "dlog-sql";
 
@@ -62,13 +63,17 @@ const PLACES: &[Place] = &[
     Place { name: MIRROR, uses: &[CORE, REPLICATION, PROTOCOL, CLIENT, FORMAT], runtime: true },
     Place { name: TOOLS, uses: &[CORE, SCHEMA, PROTOCOL, CLIENT, FORMAT, HTTP, MIRROR], runtime: true },
     Place {
+        name: KAFKA,
+        uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, GROUPS, PROTOCOL, MEMORY, METRICS, NODE, NET, FORMAT],
+        runtime: true,
+    },
+    Place {
         name: SERVER,
         uses: &[
             CORE,
             STORAGE,
             REPLICATION,
             CONSENSUS,
-            GROUPS,
             TIER,
             RECOVERY,
             STORE,
@@ -81,6 +86,7 @@ const PLACES: &[Place] = &[
             FORMAT,
             HTTP,
             TOOLS,
+            KAFKA,
         ],
         runtime: true,
     },
@@ -94,7 +100,7 @@ const PLACES: &[Place] = &[
     Place { name: "dlog-cluster-tests", uses: &[CORE, REPLICATION, PROTOCOL, CLIENT, "dlog-sim"], runtime: true },
     Place {
         name: "dlog-fuzz",
-        uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, TIER, SCHEMA, PROTOCOL, CLIENT, SERVER],
+        uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, TIER, SCHEMA, PROTOCOL, CLIENT, KAFKA],
         runtime: false,
     },
     Place { name: "dlog-features", uses: &[NODE, SERVER], runtime: false },
