@@ -18,6 +18,7 @@ use dlog_protocol::wire::Wire;
 use kafka_protocol::messages::{ApiKey, ApiVersionsRequest};
 use std::convert::Infallible;
 use std::io;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::BufReader;
@@ -75,7 +76,18 @@ impl Connection {
     /// Answers requests until the client disconnects, another connection needs the slot, or the
     /// node stops. `first` is the length of the first request. `broker` returns `None` until the
     /// node is ready.
-    pub async fn serve(mut self, first: [u8; 4], broker: impl Fn() -> Option<Broker>, closing: CancellationToken) {
+    ///
+    /// The future is boxed, because every handler would otherwise be compiled in the crate that awaits it.
+    pub fn serve<'a>(
+        self,
+        first: [u8; 4],
+        broker: &'a (dyn Fn() -> Option<Broker> + Sync),
+        closing: CancellationToken,
+    ) -> Pin<Box<dyn Future<Output = ()> + Send + 'a>> {
+        Box::pin(self.run(first, broker, closing))
+    }
+
+    async fn run(mut self, first: [u8; 4], broker: impl Fn() -> Option<Broker>, closing: CancellationToken) {
         let leave = self.slot.leave().clone();
         let ended = tokio::select! {
             () = leave.cancelled() => return,

@@ -149,7 +149,7 @@ async fn serve_without_tonic(mut connection: Connection, client_services: &Clien
             let (stream, info, slot) = connection.into_bare();
             let listener = info.listener;
             dlog_kafka::Connection::new(stream, info, slot)
-                .serve(length, || client_services.broker(listener), closing)
+                .serve(length, &|| client_services.broker(listener), closing)
                 .await;
         }
         _ => {
