@@ -134,11 +134,10 @@ impl Cli {
     /// # Errors
     /// A usage error, or the help or version text that was requested.
     pub fn read(args: impl IntoIterator<Item = OsString>) -> Result<Cli, clap::Error> {
-        let mut tree = Cli::command();
+        let tree = Cli::command();
         let args = leading_flags::reorder(&tree, args);
-        let matches = variables::read(|| help::with_headings(Cli::command()), &args)
-            .map_err(|error| hints::explain(error, &tree, &args))?;
-        let mut cli = Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut tree))?;
+        let matches = variables::parse(tree, &args).or_else(|_| parse_for_display(&args))?;
+        let mut cli = Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut Cli::command()))?;
         if let (Command::Serve(serve), Some((_, matches))) = (&mut cli.command, matches.subcommand()) {
             serve.places = Sources(variables::places(matches));
         }
@@ -147,6 +146,13 @@ impl Cli {
         }
         Ok(cli)
     }
+}
+
+/// Parses again, with the headings and hints that only help and errors show. They take longer than most
+/// commands do.
+fn parse_for_display(args: &[OsString]) -> Result<clap::ArgMatches, clap::Error> {
+    variables::read(|| help::with_headings(Cli::command()), args)
+        .map_err(|error| hints::explain(error, &Cli::command(), args))
 }
 
 /// Runs the command and gives its exit code.

@@ -23,9 +23,17 @@ const FOR_KAFKAS: &[(&str, &str)] = &[
 ///
 /// # Errors
 /// A usage error, or the help or version text that was requested.
-pub fn read(tree: impl Fn() -> Command, args: &[OsString]) -> Result<ArgMatches, Error> {
+pub fn parse(tree: Command, args: &[OsString]) -> Result<ArgMatches, Error> {
     let is_empty = |name: &OsStr| std::env::var_os(name).is_some_and(|value| value.is_empty());
-    let mut error = match without(tree(), &is_empty).try_get_matches_from(args) {
+    without(tree, &is_empty).try_get_matches_from(args)
+}
+
+/// As [`parse`], but an error about a variable's value names the variable.
+///
+/// # Errors
+/// As for [`parse`].
+pub fn read(tree: impl Fn() -> Command, args: &[OsString]) -> Result<ArgMatches, Error> {
+    let mut error = match parse(tree(), args) {
         Ok(matches) => return Ok(matches),
         Err(error) => error,
     };
