@@ -72,6 +72,10 @@ run() {
         mapfile -t names < <(awk -F '\t' -v part="$part" -v program="$program" '$1 == part && $3 == program { print $4 }' <<<"$tests")
         [ ${#names[@]} -gt 0 ] || continue
         count=$((count + 1))
+        if [[ ${program##*/} = house-* ]] && ! git ls-files --error-unmatch Cargo.toml >/dev/null 2>&1; then
+            echo "*** SKIPPED the house rules: without a git clone, the project's files can't be told from others ***"
+            continue
+        fi
         options=(-Z unstable-options --report-time --exact)
         [ "$(kind_of "$program")" != cluster ] || options+=(--test-threads "$clusters")
         # RUSTC_BOOTSTRAP lets a stable toolchain's test program print times.

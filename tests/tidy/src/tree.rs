@@ -2,7 +2,8 @@
 
 use crate::rust::RustFile;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
+use std::process::Command;
 
 /// A text file of the repository.
 #[derive(Clone, Debug)]
@@ -13,7 +14,7 @@ pub struct TextFile {
     pub text: String,
 }
 
-/// Every text file of the repository, without what builds leave behind. Sorted by path.
+/// Every text file that git tracks, so a new one counts after `git add`. Sorted by path.
 #[derive(Debug)]
 pub struct Tree {
     /// All text files.
@@ -23,15 +24,20 @@ pub struct Tree {
 }
 
 impl Tree {
-    /// Reads the repository that this crate stands in.
+    /// Reads the repository. Tests run in this crate's folder.
     pub fn load() -> Tree {
-        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-        let mut found = Vec::new();
-        walk(&root, &mut found);
+        Tree::of(Path::new("../.."))
+    }
+
+    /// Reads the files that git tracks below a folder.
+    pub fn of(root: &Path) -> Tree {
         let mut tree = Tree { files: Vec::new(), paths: Vec::new() };
-        for file in found {
-            let relative = file.strip_prefix(&root).expect("walk stays below the root");
-            let path = relative.to_string_lossy().replace('\\', "/");
+        for path in tracked(root) {
+            let file = root.join(&path);
+            // A link's target is read under its own name, and a tracked file may have been deleted.
+            if !file.symlink_metadata().is_ok_and(|found| found.is_file()) {
+                continue;
+            }
             tree.paths.push(path.clone());
             // What is not UTF-8 (the sample data) is no text and has no rules.
             if let Ok(text) = fs::read_to_string(&file) {
@@ -70,37 +76,17 @@ pub fn stem(path: &str) -> &str {
     path.strip_suffix("/mod.rs").or_else(|| path.strip_suffix(".rs")).unwrap_or(path)
 }
 
-fn walk(dir: &Path, found: &mut Vec<PathBuf>) {
-    let entries = fs::read_dir(dir).unwrap_or_else(|e| panic!("cannot list {}: {e}", dir.display()));
-    for entry in entries {
-        let entry = entry.unwrap_or_else(|e| panic!("cannot list {}: {e}", dir.display()));
-        let path = entry.path();
-        let kind = entry.file_type().unwrap_or_else(|e| panic!("cannot stat {}: {e}", path.display()));
-        if kind.is_dir() {
-            // Cargo marks its build directories, whatever they are called, with this file.
-            let built = path.join("CACHEDIR.TAG").exists() || entry.file_name() == "target";
-            // The clone's own cargo settings (scripts/setup.sh) name this machine's folders.
-            if !built && entry.file_name() != ".git" && entry.file_name() != ".cargo" {
-                walk(&path, found);
-            }
-        // In a work tree of its own, .git is a file that says where the repository is.
-        } else if kind.is_file() && entry.file_name() != ".git" {
-            found.push(path);
-        }
-    }
+fn tracked(root: &Path) -> Vec<String> {
+    let ran = Command::new("git").current_dir(root).args(["ls-files", "-z"]).output();
+    let ran = ran.unwrap_or_else(|e| panic!("the house rules need git: {e}"));
+    let said = String::from_utf8_lossy(&ran.stderr);
+    assert!(ran.status.success() && !ran.stdout.is_empty(), "the house rules need a git clone: {said}");
+    String::from_utf8_lossy(&ran.stdout).split_terminator('\0').map(str::to_owned).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn finds_this_file_and_no_build_output() {
-        let tree = Tree::load();
-        assert!(tree.file("tests/tidy/src/tree.rs").is_some());
-        assert!(tree.file("Cargo.toml").is_some());
-        assert!(!tree.paths.iter().any(|p| p.starts_with("target/") || p.starts_with(".git/")), "{:?}", tree.paths);
-    }
 
     #[test]
     fn stems() {

@@ -8,6 +8,28 @@ use dlog_tidy::rules::{
 use dlog_tidy::tree::Tree;
 
 #[test]
+fn the_tree_has_this_crate_and_no_build_output() {
+    let tree = Tree::load();
+    assert!(tree.file("tests/tidy/src/tree.rs").is_some());
+    assert!(tree.file("Cargo.toml").is_some());
+    assert!(!tree.paths.iter().any(|p| p.starts_with("target/") || p.starts_with(".git/")), "{:?}", tree.paths);
+}
+
+#[test]
+fn untracked_files_have_no_rules() {
+    let dir = tempfile::tempdir().expect("a folder");
+    for name in ["tracked.md", "deleted.md", "demo.log"] {
+        std::fs::write(dir.path().join(name), "text").expect("written");
+    }
+    for line in ["init --quiet", "add tracked.md deleted.md"] {
+        let ran = std::process::Command::new("git").current_dir(&dir).args(line.split(' ')).status();
+        assert!(ran.expect("git runs").success());
+    }
+    std::fs::remove_file(dir.path().join("deleted.md")).expect("removed");
+    assert_eq!(Tree::of(dir.path()).paths, ["tracked.md"]);
+}
+
+#[test]
 fn arrows_run_one_way() {
     assert_none("arrows", &arrows::check(&Tree::load().ending("Cargo.toml")));
 }
