@@ -80,7 +80,7 @@ mod tests {
                 assert!(!text.contains(way), "{path} has {way}");
             }
         }
-        let folder = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/console")).expect("there is one");
+        let folder = std::fs::read_dir("console").expect("there is one");
         assert_eq!(folder.count(), FILES.len(), "every file is served");
     }
 

@@ -58,7 +58,7 @@ fn what_was_released_is_still_there() {
     let now = listing(&FileDescriptorSet::decode(crate::FILE_DESCRIPTOR_SET).expect("own bytes"));
     if std::env::var_os("DLOG_RELEASED_UPDATE").is_some() {
         let text = String::from_iter(now.iter().map(|line| format!("{line}\n")));
-        std::fs::write(concat!(env!("CARGO_MANIFEST_DIR"), "/released.txt"), text).expect("written");
+        std::fs::write("released.txt", text).expect("written");
     }
     let missing: Vec<&str> = RELEASED.lines().filter(|line| !now.contains(*line)).collect();
     assert!(RELEASED.lines().count() > 600 && missing.is_empty(), "gone or changed: {missing:#?}");

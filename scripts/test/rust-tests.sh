@@ -79,7 +79,8 @@ run() {
         options=(-Z unstable-options --report-time --exact)
         [ "$(kind_of "$program")" != cluster ] || options+=(--test-threads "$clusters")
         # RUSTC_BOOTSTRAP lets a stable toolchain's test program print times.
-        (cd "$folder" && DLOG_TEST_PART=$part RUSTC_BOOTSTRAP=1 "$program" "${options[@]}" "${names[@]}" </dev/null) || failed=1
+        (cd "$folder" && CARGO_MANIFEST_DIR=$folder DLOG_TEST_PART=$part RUSTC_BOOTSTRAP=1 \
+            "$program" "${options[@]}" "${names[@]}" </dev/null) || failed=1
     done <"$programs"
     [ $count -gt 0 ] && [ $failed -eq 0 ]
 }

@@ -23,7 +23,7 @@ fn lines_are_validated_with_the_registrys_references_and_no_others() {
     {
         assert_refused(encode(&codec, line), why);
     }
-    let file = format!("file://{}/Cargo.toml", env!("CARGO_MANIFEST_DIR"));
+    let file = format!("file://{}", std::path::absolute("Cargo.toml").expect("a path").display());
     for url in [&file, "http://127.0.0.1:1/n.json", "n.json"] {
         let codec = compile(Kind::Json, &format!(r#"{{"$ref":"{url}"}}"#), &[]).expect("it is not read");
         assert_refused(encode(&codec, "1"), "none of the schema's references");

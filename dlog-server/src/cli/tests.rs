@@ -215,7 +215,7 @@ fn listing(parent: &clap::Command, prefix: &str) -> String {
 fn released_commands_and_flags_are_still_there() {
     let tree = Cli::command();
     if std::env::var_os("DLOG_RELEASED_UPDATE").is_some() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/src/cli/released.txt");
+        let path = "src/cli/released.txt";
         std::fs::write(path, listing(&tree, "")).expect("written");
     }
     for line in RELEASED.lines() {

@@ -3,7 +3,7 @@
 use dlog_kafka::apis::APIS;
 use std::fmt::Write;
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/kafka-requests.md");
+const PAGE: &str = "../docs/reference/kafka-requests.md";
 
 #[test]
 fn the_manual_lists_every_request_with_its_versions() {

@@ -40,7 +40,7 @@ pub fn older(version: &str) -> Result<PathBuf, String> {
 }
 
 fn of_release(arguments: &[&str]) -> Result<PathBuf, String> {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scripts/build/released.sh");
+    let script = crate::repository().join("scripts/build/released.sh");
     let ran = Command::new(&script).args(arguments).output();
     let ran = ran.unwrap_or_else(|e| panic!("can't run {}: {e}", script.display()));
     let said = String::from_utf8_lossy(&ran.stderr).trim().to_owned();

@@ -113,8 +113,7 @@ impl Drop for Cloud {
 
 /// Runs a script that installs a server and prints where it is, or else why it can't.
 fn install(script: &str) -> Option<PathBuf> {
-    let (path, why) =
-        output(&mut Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scripts/fetch").join(script)));
+    let (path, why) = output(&mut Command::new(crate::repository().join("scripts/fetch").join(script)));
     if path.is_empty() {
         crate::skip(std::thread::current().name().unwrap_or(script), &why);
         return None;

@@ -44,7 +44,7 @@ pub struct Row {
 impl Input {
     /// The sample that lies in the project: 20,000 events.
     pub fn sample() -> Input {
-        Input::read(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../data/flights-20k.jsonl.gz"))
+        Input::read(&crate::repository().join("tests/data/flights-20k.jsonl.gz"))
     }
 
     /// The sample, or in the long form all events of the file that `DLOG_FLIGHTS` names.

@@ -58,6 +58,13 @@ pub use scrape::Scrape;
 pub use turn::Turn;
 pub use verb::{Ran, Verb};
 
+/// The root of the clone that the tests run in, which need not be the one that compiled them.
+pub fn repository() -> std::path::PathBuf {
+    // The benchmarks also run without cargo.
+    let package = std::env::var_os("CARGO_MANIFEST_DIR").unwrap_or_else(|| env!("CARGO_MANIFEST_DIR").into());
+    std::path::Path::new(&package).join("../..")
+}
+
 /// Whether the long form of the tests is asked for.
 pub fn full() -> bool {
     std::env::var_os("DLOG_TEST_FULL").is_some_and(|value| !value.is_empty() && value != "0")

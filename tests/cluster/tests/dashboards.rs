@@ -1,20 +1,15 @@
 //! The alerts and the dashboard in `deploy/` use only metrics, labels and values that a node
 //! exports, and link to sections that the manual has.
 
-use dlog_cluster_tests::{Turn, scrape, skip, wait};
+use dlog_cluster_tests::{Turn, repository, scrape, skip, wait};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// What Prometheus itself adds.
 const LABELS_OF_PROMETHEUS: [&str; 3] = ["instance", "job", "le"];
 const MONITORING: &str = "docs/operating/monitoring.md";
 const HEALTH_CODES: &str = "docs/reference/health.md";
-
-fn repository() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
-}
 
 fn read(path: &str) -> String {
     std::fs::read_to_string(repository().join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))

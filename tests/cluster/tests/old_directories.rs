@@ -6,7 +6,7 @@ mod version_0_5;
 mod version_0_6;
 
 use crate::tier;
-use dlog_cluster_tests::{Cluster, Input, NodeOptions, Turn, Verb, wait};
+use dlog_cluster_tests::{Cluster, Input, NodeOptions, Turn, Verb, repository, wait};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
@@ -24,7 +24,7 @@ pub fn lock_ports() -> MutexGuard<'static, ()> {
 
 /// Unpacks what a release made.
 pub fn unpack(commit: &str, into: &Path) {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../data/directories/released-{commit}.tar.zst"));
+    let path = repository().join(format!("tests/data/directories/released-{commit}.tar.zst"));
     let mut tar = Command::new("tar").arg("-x").arg("-C").arg(into).stdin(Stdio::piped()).spawn().expect("tar runs");
     let archive = File::open(path).expect("it is there");
     zstd::stream::copy_decode(archive, tar.stdin.take().expect("piped")).expect("an archive");

@@ -25,7 +25,9 @@ impl Member {
 
 /// Where a target's corpus stands.
 pub fn folder(target: &Target) -> PathBuf {
-    [env!("CARGO_MANIFEST_DIR"), "corpus", target.name].iter().collect()
+    // The fuzzer also runs without cargo.
+    let package = std::env::var_os("CARGO_MANIFEST_DIR").unwrap_or_else(|| env!("CARGO_MANIFEST_DIR").into());
+    PathBuf::from(package).join("corpus").join(target.name)
 }
 
 /// All members, by name.

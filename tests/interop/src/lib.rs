@@ -116,7 +116,7 @@ impl BatchSet {
 
 /// The folder of golden files.
 pub fn golden() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("golden")
+    PathBuf::from("golden")
 }
 
 /// Bytes, or their absence; `None` if the word is neither.

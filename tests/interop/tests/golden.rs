@@ -6,7 +6,6 @@ use dlog_core::SizeClass::Standard;
 use dlog_core::batch::{BATCH_HEADER_BYTES, TimestampType, check_compressed, decode_records, stamp, validate_records};
 use dlog_core::{BatchBuilder, BatchError, BatchHeader, Codec, ErrorCode, Offset, Record, Term};
 use dlog_interop::{BatchSet, COMPRESSIONS, STREAMED};
-use std::path::Path;
 
 fn records_of(batch: &Bytes) -> Vec<Record> {
     let read = decode_records(batch).expect("a valid header").collect::<Result<Vec<_>, BatchError>>();
@@ -102,7 +101,8 @@ fn golden_batches_are_admitted() {
 /// term 7.
 #[test]
 fn own_batches_are_written_for_the_other_library() {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("dlog-batches");
+    let program = std::env::current_exe().expect("a path");
+    let folder = program.ancestors().nth(3).expect("it is in target/debug/deps").join("tmp/dlog-batches");
     std::fs::create_dir_all(&folder).expect("target/tmp can be written");
     for set in BatchSet::all().iter().filter(|set| !set.transactional) {
         for codec in Codec::ALL {

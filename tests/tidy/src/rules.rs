@@ -2,6 +2,7 @@
 
 pub mod arrows;
 pub mod attributes;
+pub mod built_paths;
 pub mod docs;
 pub mod features;
 pub mod folders;

@@ -3,7 +3,8 @@
 use dlog_tidy::assert_none;
 use dlog_tidy::rules::sizes::Ratchet;
 use dlog_tidy::rules::{
-    arrows, attributes, docs, features, folders, markdown, mutants, named_files, paths, purity, runners, sizes, words,
+    arrows, attributes, built_paths, docs, features, folders, markdown, mutants, named_files, paths, purity, runners,
+    sizes, words,
 };
 use dlog_tidy::tree::Tree;
 
@@ -110,6 +111,11 @@ fn pages_for_users_and_their_lines_are_short() {
 #[test]
 fn no_path_of_one_machine() {
     assert_none("paths", &paths::check(&Tree::load().files));
+}
+
+#[test]
+fn no_path_of_one_build() {
+    assert_none("built paths", &built_paths::check(&Tree::load().ending(".rs")));
 }
 
 #[test]

@@ -26,7 +26,7 @@ pub fn librdkafka(scratch: &Scratch) -> Result<PathBuf> {
 }
 
 pub fn pipeline(scratch: &Scratch) -> Result<PathBuf> {
-    let module = Path::new(env!("CARGO_MANIFEST_DIR")).join("../interop/go");
+    let module = dlog_cluster_tests::repository().join("tests/interop/go");
     let program = std::path::absolute(scratch.path("pipeline"))?;
     let built = Command::new("go").current_dir(module).args(["build", "-o"]).arg(&program).arg("./pipeline").status();
     match built.is_ok_and(|status| status.success()) {
@@ -44,7 +44,7 @@ pub fn slow_syncs(scratch: &Scratch, switch: &Path) -> Result<Vec<(String, Strin
 
 /// The arguments of `java` before the name of one of Kafka's classes. The first call fetches Kafka.
 pub fn java_arguments() -> Result<Vec<String>> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let root = dlog_cluster_tests::repository();
     let folder = root.join("target/kafka/tools");
     if !Command::new(root.join("scripts/fetch/jars.sh")).arg(&folder).args(KAFKA_JARS).status()?.success() {
         return Err("this part needs Java and Maven to fetch Kafka; --only can leave it out".into());

@@ -3,7 +3,8 @@
 use std::process::{Command, Output};
 
 fn sim(arguments: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_dlog-sim")).args(arguments).output().expect("the simulator starts")
+    let program = std::env::current_exe().expect("a path").with_file_name("../dlog-sim");
+    Command::new(program).args(arguments).output().expect("the simulator starts")
 }
 
 fn lines(output: &Output) -> Vec<String> {

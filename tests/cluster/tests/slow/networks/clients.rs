@@ -1,16 +1,12 @@
 //! [`Clients`]: the command line, librdkafka, curl and, in the long form, Java, at one address.
 
-use dlog_cluster_tests::{Verb, full};
+use dlog_cluster_tests::{Verb, full, repository};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 /// The codes of health that concern addresses.
 const OF_ADDRESSES: [&str; 4] =
     ["address_ambiguous", "address_unreachable", "certificate_lacks_host", "listeners_differ"];
-
-fn repository() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
-}
 
 fn java_classes() -> PathBuf {
     repository().join("target/kafka/4.3.0")
