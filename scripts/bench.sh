@@ -26,10 +26,12 @@ suite=$1 profile=${PROFILE:-dist} target=$(realpath -m "${CARGO_TARGET_DIR:-targ
 shift
 
 # Both packages are selected for both programs, so that their dependencies are compiled once.
-build() { cargo build --locked --profile "$profile" -p dlog-server -p dlog-bench --bin "$1"; }
+build() { ROCKSDB_LIB_DIR=$optimised_rocksdb cargo build --locked --profile "$profile" -p dlog-server -p dlog-bench --bin "$1"; }
 cluster_tests() { DLOG_TEST_FULL=1 cargo test --workspace --locked --test cluster "$1" -- --nocapture --test-threads 1; }
 
 scripts/setup.sh
+# The RocksDB of `make setup` is not optimised.
+optimised_rocksdb=$(scripts/build/rocksdb.sh --full)
 scripts/setup.sh --clients
 if [ "$profile" = dist ]; then make --no-print-directory dist; else build dlog; fi
 if [[ $suite = schemas || $suite = sql ]]; then make --no-print-directory sql-dist; fi

@@ -63,7 +63,12 @@ sed -n '/^\[profile\.dev/,/^\[profile\.dist\]/p' Cargo.toml | sed '$d' >"$work/p
 quick=()
 for crate in "$work"/dlog-*; do quick+=(--config "profile.dev.package.${crate##*/}.opt-level=0"); done
 # The packages decide the features of dependencies, so they are those of the Makefile.
-if [ "$profile" = dev ]; then packages=(--workspace); else packages=(-p dlog-server -p dlog-bench); fi
+packages=(--workspace)
+if [ "$profile" != dev ]; then
+    packages=(-p dlog-server -p dlog-bench)
+    ROCKSDB_LIB_DIR=$(scripts/build/rocksdb.sh --full)
+    export ROCKSDB_LIB_DIR
+fi
 into=$work/target/$built
 scripts/build/reuse-dependencies.sh "${CARGO_TARGET_DIR:-target}/$built" "$into"
 (cd "$work" && CARGO_TARGET_DIR=$work/target CARGO_INCREMENTAL=0 \

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Compiles RocksDB into librocksdb.a, once for all clones of this user, and prints the folder that holds it.
 #
-#   scripts/build/rocksdb.sh           quick to compile, for development: minutes instead of a quarter of an hour
+#   scripts/build/rocksdb.sh           unoptimised, for development: minutes instead of a quarter of an hour
 #   scripts/build/rocksdb.sh --full    fully optimised, for what ships
 #
 # The crate librocksdb-sys compiles 342 files, and each reads the same headers. Here a few files include all of them. Sources and
@@ -12,7 +12,7 @@ cd "$(dirname "$0")/../.."
 say() { printf 'rocksdb: %s\n' "$*" >&2; }
 
 kind=quick
-optimise=(-O1)
+optimise=(-O0)
 if [ "${1:-}" = --full ]; then
     kind=full
     optimise=(-O3)
@@ -29,6 +29,7 @@ crate=${crate%/Cargo.toml}
 compiler=${CXX:-c++}
 # What build.rs of the crate sets for Linux. Functions in sections of their own let the linker leave out what is not used.
 flags=("${optimise[@]}" -std=c++20 -fPIC -ffunction-sections -fdata-sections -w -include cstdint
+    -include scripts/build/older-libstdc++.h
     -DNDEBUG=1 -DHAVE_ALIGNED_NEW -DHAVE_UINT128_EXTENSION -DOS_LINUX -DROCKSDB_PLATFORM_POSIX -DROCKSDB_LIB_IO_POSIX
     -DROCKSDB_SCHED_GETCPU_PRESENT -DROCKSDB_AUXV_GETAUXVAL_PRESENT -DROCKSDB_FALLOCATE_PRESENT -DROCKSDB_RANGESYNC_PRESENT)
 case $(uname -m) in
@@ -36,7 +37,7 @@ case $(uname -m) in
 esac
 
 # Cargo doesn't notice a changed archive, so whatever changes it changes the folder's name.
-made_by=$("$compiler" --version | head -n 1; "$compiler" -dumpmachine; cat "$crate/build_version.cc"; echo "${flags[*]}")
+made_by=$("$compiler" --version | head -n 1; "$compiler" -dumpmachine; cat "$crate/build_version.cc" scripts/build/older-libstdc++.h; echo "${flags[*]}")
 version=$(basename "$crate")
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/dlog
 folder=$cache/rocksdb-${version##*+}-$kind-$(sha256sum <<<"$made_by" | cut -c1-12)
@@ -59,7 +60,7 @@ mkdir -p "$cache"
 work=$(mktemp -d "$cache/making.XXXXXXXX")
 trap 'rm -rf "$work"' EXIT
 started=$SECONDS
-say "compiling RocksDB, once: two to five minutes"
+say "compiling RocksDB, once: a few minutes"
 
 # With cores and memory to spare, cargo meanwhile compiles the crates that need no RocksDB. With dlog-features and
 # --examples they get the features of the whole workspace. The build that follows reports their errors.
