@@ -2,13 +2,13 @@
 //!
 //! `DLOG_HISTORY_SECONDS` is their length. `DLOG_HISTORY_FILE` names a file for Porcupine.
 
+use super::linearizable::{self, Logged, Operation, Told, Write};
 use super::{connect, run};
 use dlog_client::table::{If, Table};
 use dlog_client::{ConsumerOptions, Offset, Outcome};
 use dlog_cluster_tests::hosts::{self, Hosts};
 use dlog_cluster_tests::{Cluster, Random, Turn, wait};
 use dlog_core::table::Condition;
-use dlog_sim::checkers::linearizable::{self, Logged, Operation, Told, Write};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};

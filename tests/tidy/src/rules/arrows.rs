@@ -97,7 +97,7 @@ const PLACES: &[Place] = &[
     },
     Place { name: SQL, uses: &[CORE, SCHEMA, STORE, PROTOCOL, CLIENT, FORMAT], runtime: true },
     Place { name: "dlog-bench", uses: &[CORE, "dlog-cluster-tests"], runtime: false },
-    Place { name: "dlog-cluster-tests", uses: &[CORE, REPLICATION, PROTOCOL, CLIENT, "dlog-sim"], runtime: true },
+    Place { name: "dlog-cluster-tests", uses: &[CORE, REPLICATION, PROTOCOL, CLIENT], runtime: true },
     Place {
         name: "dlog-fuzz",
         uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, TIER, SCHEMA, PROTOCOL, CLIENT, KAFKA],
