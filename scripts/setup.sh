@@ -214,11 +214,11 @@ if [ ${#missing[@]} -gt 0 ]; then
     fi
 fi
 
-# A first run of .ci/run begins with the dependencies that were compiled there.
-if [ "$purpose" = build ]; then
-    cache=${XDG_CACHE_HOME:-$HOME/.cache}/dlog
-    mkdir -p "$cache"
-    ln -sfn "$(realpath -m "${CARGO_TARGET_DIR:-target}")" "$cache/last-target"
+# .ci/run takes over what this clone compiles.
+cache=${XDG_CACHE_HOME:-${HOME:-}/.cache}
+if [ "$purpose" = build ] && [ ! . -ef "$cache/dlog-ci/tree" ]; then
+    mkdir -p "$cache/dlog"
+    ln -sfn "$PWD" "$cache/dlog/last-clone"
 fi
 
 # RocksDB is compiled once, outside of cargo (scripts/build/rocksdb.sh). A plain `cargo`, clippy and editors must see the same variables as

@@ -1,16 +1,17 @@
 #!/usr/bin/env bash
-# Removes the development builds of dlog's own crates if the toolchain, a manifest or a lock file has changed since its
-# last run. After such a change Cargo builds them under new names and keeps the old ones, which take several GB each time.
+# Removes the development builds of dlog's own crates that are older than a week. After a change of the toolchain or a
+# manifest, Cargo builds them under new names and keeps the old ones. It compiles again those that are still needed.
 #
-#   scripts/build/prune.sh [--always]
+#   scripts/build/prune.sh [--always]     with the option, whatever their age
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
-stamp=${CARGO_TARGET_DIR:-target}/pruned-for
-inputs=$({ rustc --version && cat Cargo.{toml,lock} sql/Cargo.lock ./*/Cargo.toml tests/*/Cargo.toml; } | sha256sum)
-[ "${1:-}" = --always ] || [ "$(cat "$stamp" 2>/dev/null)" != "$inputs" ] || exit 0
-
-cargo clean --locked --workspace
-scripts/build/sql.sh clean
-mkdir -p "$(dirname "$stamp")"
-echo "$inputs" >"$stamp"
+if [ "${1:-}" = --always ]; then
+    cargo clean --locked --workspace
+    exec scripts/build/sql.sh clean
+fi
+for built in "${CARGO_TARGET_DIR:-target}/debug" "${XDG_CACHE_HOME:-$HOME/.cache}/dlog/sql/debug"; do
+    [ -d "$built/incremental" ] && [ -d "$built/deps" ] || continue
+    # Programs and incremental caches have no dot in their names, and only dlog's crates have any.
+    find "$built"/{deps,incremental} -mindepth 1 -maxdepth 1 -mtime +6 \( -name 'libdlog*' -o ! -name '*.*' \) -exec rm -rf {} +
+done
