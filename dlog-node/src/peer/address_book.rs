@@ -90,6 +90,11 @@ impl AddressBook {
         self.read().iter().find(|(_, entry)| is_there(entry)).map(|(node, _)| *node)
     }
 
+    /// Whether every node of the catalogue has answered somewhere since this one started.
+    pub fn has_found_all(&self) -> bool {
+        self.read().values().all(|entry| entry.registered.is_none() || entry.found.is_some())
+    }
+
     /// Notes the catalogue's address of a node. An empty one is ignored.
     pub fn set_registered(&self, node: NodeId, address: &str) {
         if !address.is_empty() {

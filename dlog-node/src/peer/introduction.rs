@@ -24,14 +24,18 @@ pub struct Introduction {
 }
 
 impl Introduction {
-    /// Greets the addresses until this node is registered. From then on the catalogue tells every
-    /// node where it is.
+    /// Greets the addresses until this node is registered and has found every other one. The catalogue
+    /// doesn't reach a node that has moved and knows none of the new addresses, such as a founder.
     pub async fn run(self, addresses: Vec<String>, mut registered: watch::Receiver<bool>) {
         let mut greetings = JoinSet::new();
         for address in addresses {
             greetings.spawn(self.clone().keep_greeting(address));
         }
-        let _ = registered.wait_for(|registered| *registered).await;
+        if registered.wait_for(|registered| *registered).await.is_ok() {
+            while !self.book.has_found_all() {
+                tokio::time::sleep(GREET_INTERVAL).await;
+            }
+        }
         greetings.abort_all();
     }
 

@@ -58,16 +58,39 @@ fn two_moved_nodes_meet_through_the_third_and_may_exchange_addresses() {
     cluster.finish();
 }
 
-#[test]
-fn nodes_that_joined_later_move_too() {
-    let turn = Turn::take("addresses-joined");
-    let mut cluster = Cluster::start(&turn, 1);
+/// A founder and two nodes that joined it, with ten records.
+fn grown_from_one(turn: &Turn) -> Cluster {
+    let mut cluster = Cluster::start(turn, 1);
     for _ in 0..2 {
         let added = cluster.add(turn.dir());
         cluster.nodes[added].wait_ready();
     }
     cluster.create_topic(TOPIC, 3, &["--replicas", "3"]);
     produce(&cluster, 0..10);
+    cluster
+}
+
+#[test]
+fn a_moved_founder_is_found_although_the_others_were_ready_before_it() {
+    let turn = Turn::take("addresses-late");
+    let mut cluster = grown_from_one(&turn);
+    cluster.wait_healthy();
+    cluster.nodes.iter_mut().for_each(Node::kill);
+
+    let founder = cluster.nodes[0].options_mut();
+    founder.peer = ports::free();
+    founder.initial_cluster = Some(format!("n1={}", founder.peer_address()));
+    cluster.restart_moved(&[1, 2], Moved::AllPorts);
+    cluster.restart(0);
+    produce(&cluster, 10..20);
+    assert_found(&cluster, 20);
+    cluster.finish();
+}
+
+#[test]
+fn nodes_that_joined_later_move_too() {
+    let turn = Turn::take("addresses-joined");
+    let mut cluster = grown_from_one(&turn);
 
     // The founder's list names only itself; the others have the new addresses in --join.
     cluster.nodes.iter_mut().for_each(Node::kill);
