@@ -14,6 +14,8 @@ const READY_BOUND: Duration = Duration::from_secs(120);
 #[derive(Debug)]
 pub struct Process {
     child: Child,
+    /// Its id may then belong to a process of another test.
+    is_reaped: bool,
     stderr: PathBuf,
     /// Where this start's part of the file begins: restarts append.
     stderr_from: usize,
@@ -31,7 +33,7 @@ impl Process {
         let stderr_from = usize::try_from(file.metadata().map_or(0, |m| m.len())).expect("a small file");
         let child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(file).spawn();
         let child = child.unwrap_or_else(|e| panic!("can't start {command:?}: {e}"));
-        Process { child, stderr: stderr.to_path_buf(), stderr_from }
+        Process { child, is_reaped: false, stderr: stderr.to_path_buf(), stderr_from }
     }
 
     /// The process id.
@@ -42,7 +44,9 @@ impl Process {
     /// Sends a signal to the process, by its id.
     pub fn signal(&self, signal: Signal) {
         // Gone already is what some callers wish for, and others see when they wait.
-        let _ = kill_process(Pid::from_child(&self.child), signal);
+        if !self.is_reaped {
+            let _ = kill_process(Pid::from_child(&self.child), signal);
+        }
     }
 
     /// Standard error since this start.
@@ -68,7 +72,9 @@ impl Process {
 
     /// The status, if it has ended.
     pub fn ended(&mut self) -> Option<ExitStatus> {
-        self.child.try_wait().unwrap_or_else(|e| panic!("can't wait for a child: {e}"))
+        let status = self.child.try_wait().unwrap_or_else(|e| panic!("can't wait for a child: {e}"));
+        self.is_reaped = status.is_some();
+        status
     }
 
     /// Waits for its end.
@@ -80,7 +86,7 @@ impl Process {
     /// `kill -9`, and waits until it is gone.
     pub fn kill(&mut self) {
         self.signal(Signal::KILL);
-        let _ = self.child.wait();
+        self.is_reaped = self.child.wait().is_ok();
     }
 }
 

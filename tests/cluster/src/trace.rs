@@ -91,6 +91,10 @@ impl Tracer {
     }
 
     fn detach(&mut self) {
+        // The id of a child that has ended may belong to another process.
+        if matches!(self.child.try_wait(), Ok(Some(_))) {
+            return;
+        }
         let _ = kill_process(Pid::from_child(&self.child), Signal::TERM);
         // It may wait for a thread that it delays itself, of a process that has ended: killed, it
         // lets go of all.

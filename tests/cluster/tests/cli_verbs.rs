@@ -435,7 +435,7 @@ fn a_closed_pipe_ends_every_printing_verb_silently() {
         let mut said = String::new();
         child.stderr.take().expect("piped").read_to_string(&mut said).expect("text");
         let status = child.wait().expect("it ends");
-        assert_eq!((status.code(), said.as_str()), (Some(0), ""), "dlog {args:?} into a closed pipe");
+        assert_eq!((status.code(), said.as_str()), (Some(0), ""), "dlog {args:?} into a closed pipe: {status}");
     }
     cluster.finish();
 }

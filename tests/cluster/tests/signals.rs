@@ -1,7 +1,7 @@
 //! What people, terminals and supervisors send to a node: which signals end it, and how.
 
 use dlog_cluster_tests::{Node, NodeOptions, Turn, scrape, skip, verb, wait};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, pidfd_send_signal};
 use std::path::Path;
 use std::process::{Child, Command};
 
@@ -16,7 +16,8 @@ fn behind(dir: &Path, name: &str, prefix: &[&str]) -> Node {
 /// A node with a terminal of its own.
 struct InTerminal {
     node: Node,
-    pid: Pid,
+    /// Unlike an id, this never comes to mean another process.
+    process: std::os::fd::OwnedFd,
 }
 
 impl InTerminal {
@@ -39,18 +40,19 @@ impl InTerminal {
         node.start();
         wait_ready(node.options());
         let pid = std::fs::read_to_string(pid).expect("written").trim().parse().expect("a number");
-        Some(InTerminal { node, pid: Pid::from_raw(pid).expect("a process") })
+        let process = pidfd_open(Pid::from_raw(pid).expect("an id"), PidfdFlags::empty()).expect("it runs");
+        Some(InTerminal { node, process })
     }
 
     fn signal(&self, signal: Signal) {
-        kill_process(self.pid, signal).expect("it runs");
+        pidfd_send_signal(&self.process, signal).expect("it runs");
     }
 }
 
 impl Drop for InTerminal {
     fn drop(&mut self) {
         // It outlives the terminal if that is what the test is about. Gone already is as good.
-        let _ = kill_process(self.pid, Signal::KILL);
+        let _ = pidfd_send_signal(&self.process, Signal::KILL);
     }
 }
 
