@@ -16,7 +16,7 @@ test_crate() {
         make --no-print-directory build
         # Only these tests run SQL.
         [[ ! ${2:-lifecycle} =~ lifecycle|old_directories|export ]] || make --no-print-directory sql
-        arguments+=(--test-threads 3)
+        arguments+=(--test-threads 4)
         [ $# -gt 1 ] || arguments+=(--skip slow:: --skip long::)
         ;;
     esac

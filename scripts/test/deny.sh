@@ -4,16 +4,26 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
-version=0.20.2
-cache=${XDG_CACHE_HOME:-$HOME/.cache}/dlog-ci
-export PATH="$cache/tools/bin:$PATH"
+version=0.19.0
+tools=${XDG_CACHE_HOME:-$HOME/.cache}/dlog-ci/tools/cargo-deny-$version
+export PATH="$tools/bin:$PATH"
+
+download() {
+    command -v micromamba >/dev/null &&
+        micromamba create --yes --quiet --prefix "$tools" --override-channels --channel conda-forge "cargo-deny=$version" >&2
+}
+
+# Not optimized: it runs for a second, and optimizing it takes many minutes.
+compile() {
+    CARGO_TARGET_DIR="$tools/build" CARGO_PROFILE_DEV_DEBUG=false \
+        cargo install --debug --locked --quiet --root "$tools" --version "$version" cargo-deny
+    rm -rf "$tools/build"
+}
 
 if ! cargo deny --version 2>/dev/null | grep -qx "cargo-deny $version"; then
-    echo "lint: installing cargo-deny $version into $cache/tools (a minute or two, once)" >&2
-    # Not optimized: it runs for a second, and optimizing it takes many minutes.
-    CARGO_TARGET_DIR="$cache/tools/build" CARGO_PROFILE_DEV_DEBUG=false \
-        cargo install --debug --locked --quiet --root "$cache/tools" --version "$version" cargo-deny
-    rm -rf "$cache/tools/build"
+    echo "lint: installing cargo-deny $version into $tools, once" >&2
+    rm -rf "$tools"
+    download || compile
 fi
 
 cargo deny --locked check --show-stats bans licenses sources

@@ -8,6 +8,7 @@
 #   scripts/test/interop.sh --judge [-k WORD]   compares SQL with a real PostgreSQL instead; needs that, Java, Maven and npm
 #   scripts/test/interop.sh --measure WHAT [ARG…]   measures compaction, groups, mirror, queues, schemas, tables or transactions instead of testing
 #   scripts/test/interop.sh --make-golden    writes tests/interop/golden anew
+#   scripts/test/interop.sh --fetch          only installs the packages of the three suites that CI runs
 #
 # Where the packages can't be had, it says so in a line that begins with *** SKIPPED, and passes.
 set -euo pipefail
@@ -15,17 +16,26 @@ cd "$(dirname "$0")/../.."
 
 say() { printf 'interop: %s\n' "$*" >&2; }
 
+if [ "${1:-}" = --fetch ]; then
+    for suite in --clients --sql --console; do scripts/test/interop.sh $suite --fetch; done
+    exit
+fi
+
 build_dir=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 venv=$PWD/target/python
 wanted=tests/interop/requirements.txt
 options=()
+# Each suite has ports of its own, below those of the cluster tests, so that they can run side by side.
+export DLOG_TEST_PORTS=8000-10000
 if [ "${1:-}" = --console ]; then
     venv=$build_dir/python-console
     wanted=tests/interop/requirements-console.txt
     options=(--no-deps)
+    DLOG_TEST_PORTS=10000-11000
 elif [ "${1:-}" = --sql ]; then
     venv=$build_dir/python-sql
     wanted=tests/interop/requirements-sql.txt
+    DLOG_TEST_PORTS=11000-12000
 elif [ "${1:-}" = --judge ]; then
     venv=$build_dir/python-judge
     wanted=tests/interop/requirements-judge.txt
@@ -38,6 +48,7 @@ export PYTHONPATH
 
 scripts/setup.sh --python
 scripts/fetch/python-env.sh "$venv" "$wanted" "${options[@]}" || exit $(($? == 77 ? 0 : 1))
+[ "${2:-}" != --fetch ] || exit 0
 
 if [ "${1:-}" = --make-golden ]; then
     exec "$venv/bin/python" tests/interop/batches/make_golden.py

@@ -3,7 +3,7 @@
 # Each test is printed with its time.
 #
 #   scripts/test/rust-tests.sh build [quick]    compiles all of them, or only what the quick part needs
-#   scripts/test/rust-tests.sh PART [KIND]      runs the tests of a part: quick, other, slow or release (tests/parts.txt)
+#   scripts/test/rust-tests.sh PART [KIND]      runs the tests of a part of tests/parts.txt, or of several with commas between
 #   scripts/test/rust-tests.sh list PART        names them
 #
 # A KIND is `unit` for those that only compute, `sockets` for those of the server and the client, which have timeouts,
@@ -13,19 +13,20 @@ cd "$(dirname "$0")/../.."
 
 # A line for each test program: its package's folder, a tab, and its path.
 programs=$(realpath -m "${CARGO_TARGET_DIR:-target}")/test-programs
-# As many as may run a cluster at once: SLOTS in tests/cluster/src/turn.rs.
-clusters=3
+[[ " $* " != *" quick "* ]] || programs+=-quick
+# More than SLOTS in tests/cluster/src/turn.rs, because some tests wait for fixed ports before they take a slot.
+clusters=6
 
 compile() {
-    cargo test --locked --no-run --message-format json-render-diagnostics "$@" |
+    RUSTC_WRAPPER=${RUSTC_WRAPPER:-$PWD/scripts/build/unoptimised-tests.sh} \
+        cargo test --locked --no-run --message-format json-render-diagnostics "$@" |
         sed -n 's|.*"manifest_path":"\([^"]*\)/Cargo.toml".*"profile":{[^}]*"test":true}.*"executable":"\([^"]*\)".*|\1\t\2|p'
 }
 
 # With dlog-features, these are the same builds as those of the whole workspace.
 compile_quick() {
     compile --tests -p dlog-features -p dlog-tidy -p dlog-core -p dlog-replication -p dlog-groups -p dlog-consensus \
-        -p dlog-client -p dlog-cluster-tests
-    compile --test runs -p dlog-features -p dlog-sim
+        -p dlog-client -p dlog-cluster-tests -p dlog-sim
 }
 
 # Prints a line for each test that is compiled: its part, its package's folder, its program and its name.
@@ -48,7 +49,7 @@ assign() {
             print (rule <= rules ? part[rule] : "other") "\t" $0
         }
         END {
-            for (rule = 1; rule <= rules; rule++) if (part[rule] == wanted && !used[rule]) {
+            for (rule = 1; rule <= rules; rule++) if (index(wanted, part[rule]) && !used[rule]) {
                 print "tests/parts.txt: no test of " folder[rule] " is " name[rule] >"/dev/stderr"
                 failed = 1
             }
@@ -69,7 +70,7 @@ run() {
     tests=$(assign "$part")
     while IFS=$'\t' read -r folder program; do
         [ "${kind:-$(kind_of "$program")}" = "$(kind_of "$program")" ] || continue
-        mapfile -t names < <(awk -F '\t' -v part="$part" -v program="$program" '$1 == part && $3 == program { print $4 }' <<<"$tests")
+        mapfile -t names < <(awk -F '\t' -v part="$part" -v program="$program" 'index(part, $1) && $3 == program { print $4 }' <<<"$tests")
         [ ${#names[@]} -gt 0 ] || continue
         count=$((count + 1))
         if [[ ${program##*/} = house-* ]] && ! git ls-files --error-unmatch Cargo.toml >/dev/null 2>&1; then
@@ -88,7 +89,7 @@ run() {
 case ${1:-}:${2:-} in
 build:) compile --workspace | sort >"$programs" ;;
 build:quick) compile_quick | sort >"$programs" ;;
-quick:* | other:* | slow:* | release:*) run "$@" ;;
+quick:* | other:* | slow:* | other,slow:* | alone:* | release:*) run "$@" ;;
 list:?*) assign "$2" | awk -F '\t' -v part="$2" '$1 == part { print $2, $4 }' ;;
 *)
     echo "usage: $0 build [quick] | PART [KIND] | list PART" >&2

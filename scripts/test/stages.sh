@@ -3,6 +3,8 @@
 #
 #   scripts/test/stages.sh [STAGE…]     default: all. With DLOG_JAVA_CLIENT, `clients` also runs that version of Java's client
 #
+# For `make warm`, `compile` and `fetch` only prepare what the stages need.
+#
 # A failure in `lint` or `quick` ends the run, since they take only minutes. The other stages run to their ends, so that
 # one run shows all their failures. Steps that mostly compute run beside those that mostly wait, at a lower priority.
 set -euo pipefail
@@ -11,7 +13,7 @@ cd "$(dirname "$0")/../.."
 all=(lint quick unit cluster clients sql slow)
 [ $# -gt 0 ] || set -- "${all[@]}"
 for stage in "$@"; do
-    if [[ " ${all[*]} " != *" $stage "* ]]; then
+    if [[ " ${all[*]} compile fetch " != *" $stage "* ]]; then
         echo "there is no stage $stage: choose from ${all[*]}" >&2
         exit 2
     fi
@@ -27,24 +29,52 @@ step_of() {
     if has "$1"; then step "${@:2}"; fi
 }
 
-# None of these locks the target folder, which the tests need now and then.
+# These take turns, because cargo locks the target folder.
+main_workspace() {
+    step_of 'lint|compile' clippy scripts/test/lint.sh clippy &&
+        step_of 'lint|compile' rustdoc scripts/test/lint.sh rustdoc &&
+        step_of 'quick|unit|cluster|clients|sql|slow|compile' "compile dlog" make build &&
+        step_of 'unit|cluster|slow|compile' "compile the tests" scripts/test/rust-tests.sh build &&
+        step_of 'cluster|slow|compile' "last release" scripts/build/released.sh &&
+        if has quick; then make --no-print-directory test; fi
+}
+
+# This takes the core that a chain of crates leaves idle.
+sql_workspace() {
+    step_of 'cluster|clients|sql|slow|compile' "compile dlog-sql" nice -n 19 make sql &&
+        step_of 'lint|compile' "clippy of sql" nice -n 19 scripts/build/sql.sh lint
+}
+
+downloads() {
+    step_of 'slow|fetch' "fetch kafka" scripts/fetch/kafka-broker.sh --jars
+    step_of 'slow|fetch' "fetch seaweedfs" scripts/fetch/seaweedfs.sh
+    step_of fetch "fetch python packages" scripts/test/interop.sh --fetch
+    step_of fetch "fetch the base image" scripts/test/compose-test.sh --fetch
+}
+
+# Neither locks the target folder, which the tests need now and then.
 computing() {
-    step_of slow "last release" nice -n 19 scripts/build/released.sh
     step_of unit "unit tests" nice -n 19 scripts/test/rust-tests.sh other unit
-    step_of sql "unit tests of sql" nice -n 19 scripts/build/sql.sh test
-    step_of lint "clippy of sql" nice -n 19 scripts/build/sql.sh lint
+    local verb=test
+    if has lint; then verb=test-linted; fi
+    step_of sql "unit tests of sql" nice -n 19 scripts/build/sql.sh $verb
 }
 
 waiting() {
+    local parts=
+    if has cluster; then parts=other; fi
+    if has slow; then parts=${parts:+$parts,}slow; fi
     step_of unit "server and client" scripts/test/rust-tests.sh other sockets
-    step_of cluster "cluster tests" scripts/test/rust-tests.sh other cluster
-    side_by_side in_python documents
-    step_of slow "slow cluster tests" scripts/test/rust-tests.sh slow
+    step_of 'cluster|slow' "cluster tests" scripts/test/rust-tests.sh "$parts" cluster
+    side_by_side other_clients sql_and_console documents
+    step_of slow "cluster tests that run alone" scripts/test/rust-tests.sh alone
 }
 
-# These share their ports.
-in_python() {
+other_clients() {
     step_of clients "other clients" scripts/test/interop.sh
+}
+
+sql_and_console() {
     step_of sql sql scripts/test/interop.sh --sql
     step_of slow console scripts/test/interop.sh --console
 }
@@ -60,13 +90,10 @@ documents() {
 
 # These are no steps, because they may ask for sudo's password.
 for purpose in tools python clients; do scripts/setup.sh --$purpose; done
-for lint in format python tidy dependencies clippy rustdoc; do step_of lint $lint scripts/test/lint.sh $lint; done
-step_of 'quick|unit|cluster|clients|sql|slow' "compile dlog" make build
-if has quick; then make --no-print-directory test; fi
-step_of 'cluster|clients|sql|slow' "compile dlog-sql" make sql
-step_of 'unit|cluster|slow' "compile the other tests" scripts/test/rust-tests.sh build
-step_of slow "fetch kafka" scripts/fetch/kafka-broker.sh --jars
-if has clients && [ -n "${DLOG_JAVA_CLIENT:-}" ]; then
+for lint in format python tidy dependencies; do step_of 'lint|fetch' $lint scripts/test/lint.sh $lint; done
+side_by_side main_workspace sql_workspace downloads
+all_passed
+if has 'clients|fetch' && [ -n "${DLOG_JAVA_CLIENT:-}" ]; then
     DLOG_JAVA_CLIENTS=$(scripts/fetch/java-client.sh "$DLOG_JAVA_CLIENT")
     export DLOG_JAVA_CLIENTS
 fi

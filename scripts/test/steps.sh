@@ -7,7 +7,7 @@
 #   all_passed               fails if a step has failed
 #   only_allowed_skips       fails if a test was skipped that .ci/allowed-skips does not name
 #
-# At its end, the outermost of those scripts prints the seconds of each step, the slowest tests and
+# At its end, the outermost of those scripts prints the time and CPU time of each step, the slowest tests and
 # the skipped ones, and then its `last_words`. The logs stay in target/steps.
 
 if [ -z "${DLOG_STEP_LOGS:-}" ]; then
@@ -19,16 +19,18 @@ if [ -z "${DLOG_STEP_LOGS:-}" ]; then
 fi
 
 step() {
-    local name=$1 started=$SECONDS log=$DLOG_STEP_LOGS/${1// /-}.log result=passed
+    local name=$1 started=$SECONDS log=$DLOG_STEP_LOGS/${1// /-}.log result=passed TIMEFORMAT='%0U + %0S' cpu
     shift
     printf '%s: started\n' "$name"
-    "$@" >"$log" 2>&1 </dev/null || result=FAILED
-    printf '%6d s  %s\n' $((SECONDS - started)) "$name" >>"$DLOG_STEP_LOGS/times"
+    cpu=$({ time "$@" >"$log" 2>&1 </dev/null; } 2>&1) || result=FAILED
+    # The shell may have reported a signal before the times.
+    cpu=$((${cpu##*$'\n'}))
+    printf '%6d s %6d s  %s\n' $((SECONDS - started)) $cpu "$name" >>"$DLOG_STEP_LOGS/times"
     if [ $result = FAILED ]; then
         echo "$name" >>"$DLOG_STEP_LOGS/failed"
         grep -avE '^test .* \.\.\. ok' "$log" | tail -n 400
     fi
-    printf '%s: %s after %d s\n' "$name" $result $((SECONDS - started))
+    printf '%s: %s after %d s, with %d s of CPU time\n' "$name" $result $((SECONDS - started)) $cpu
     [ $result = passed ]
 }
 
@@ -74,7 +76,7 @@ only_allowed_skips() {
 
 report() {
     local passed failed
-    printf '\nSteps, in the order of their ends (%d s in all):\n' $SECONDS
+    printf '\nSteps, in the order of their ends (%d s in all):\n    time CPU time\n' $SECONDS
     cat "$DLOG_STEP_LOGS/times" 2>/dev/null || true
     printf '\nThe slowest tests:\n'
     logged | sed -n 's/^test \(.*\) \.\.\. [a-zA-Z]* <\([0-9]*\)\.[0-9]*s>$/\2 \1/p' | sort -rn |

@@ -5,6 +5,7 @@ run.py [--jobs N] PATTERN [-k WORD]
 
 import argparse
 import os
+import queue
 import subprocess
 import sys
 import time
@@ -13,8 +14,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
-# Each file has ports of its own, below those of the cluster tests and of outgoing connections.
-FIRST_PORT, PORTS_EACH = 8000, 200
+FIRST_PORT, END_PORT = map(int, os.environ.get("DLOG_TEST_PORTS", "8000-12000").split("-"))
+PORTS_EACH = 200
 
 
 class Timed(unittest.TextTestResult):
@@ -45,16 +46,22 @@ def run_module(name, word):
 
 
 def run_files(files, jobs, word):
-    def run(number, file):
-        first = FIRST_PORT + number * PORTS_EACH
+    # A running file has ports of its own.
+    free = queue.SimpleQueue()
+    for first in range(FIRST_PORT, END_PORT, PORTS_EACH):
+        free.put(first)
+
+    def run(file):
+        first = free.get()
         environment = {**os.environ, "DLOG_TEST_PORTS": f"{first}-{first + PORTS_EACH}"}
         command = [sys.executable, __file__, "--module", file.stem, *(["-k", word] if word else [])]
         ran = subprocess.run(command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
+        free.put(first)
         print(ran.stdout.decode(errors="replace"), end="", flush=True)
         return ran.returncode == 0
 
     with ThreadPoolExecutor(jobs) as pool:
-        return all(list(pool.map(run, range(len(files)), files)))
+        return all(list(pool.map(run, files)))
 
 
 def main():

@@ -6,10 +6,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tempfile::TempDir;
 
-/// How many tests may run nodes at once, also across processes. Most of them mostly wait.
-const SLOTS: usize = 3;
+/// How many tests may run nodes at once, also across processes. Four keep two cores busy, and with
+/// six, requests time out.
+const SLOTS: usize = 4;
 
-/// A test's share of the machine: one of [`SLOTS`], or all of them.
+/// A test's share of the machine: one or two of [`SLOTS`], or all of them.
 ///
 /// Its folder lies below the target folder: a real disk, where an fdatasync means something. It
 /// goes with the turn, unless `DLOG_TEST_KEEP` is set.
@@ -26,6 +27,11 @@ impl Turn {
     /// Waits for a free slot. `name` goes into the folder's name.
     pub fn take(name: &str) -> Turn {
         Turn::with_slots(name, 1)
+    }
+
+    /// Waits for two slots: for a test that needs most of a core to meet its timeouts.
+    pub fn double(name: &str) -> Turn {
+        Turn::with_slots(name, 2)
     }
 
     /// Waits until no other test runs nodes: for a test that loads the machine, fills its disk, or

@@ -38,8 +38,8 @@ pub fn until_ok<T>(what: &str, bound: Duration, mut look: impl FnMut() -> Result
     }
 }
 
-/// A look that starts a command takes 40 ms of a core. Without a longer pause, tests that only wait
+/// A look that starts a command takes 20 ms of a core. Without a longer pause, tests that only wait
 /// would keep the cores from the nodes that they wait for.
 fn pause(look_took: Duration) {
-    std::thread::sleep((3 * look_took).clamp(PAUSE_MIN, PAUSE_MAX));
+    std::thread::sleep((8 * look_took).clamp(PAUSE_MIN, PAUSE_MAX));
 }

@@ -60,7 +60,7 @@ fn wait_shortened(cluster: &Cluster, node: usize, index: u64) -> (u64, u64, u64)
 
 #[test]
 fn a_shortened_log_and_a_node_that_comes_back_behind_it() {
-    let turn = Turn::take("group-zero-log");
+    let turn = Turn::double("group-zero-log");
     let mut cluster = Cluster::start(&turn, 3);
     cluster.create_topic("kept", 2, &["--replicas", "3"]);
     cluster.dlog(["produce", "kept"]).stdin("one\ntwo\n").ok();

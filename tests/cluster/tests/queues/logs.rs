@@ -91,7 +91,7 @@ fn encrypted_jobs_open_in_any_order_and_a_plain_one_is_released() {
 
 #[test]
 fn one_take_passes_a_gap_of_a_million_offsets() {
-    let turn = Turn::take("queue-gap");
+    let turn = Turn::double("queue-gap");
     let cluster = Cluster::start(&turn, 1);
     crate::gaps::prepare(&cluster, "t", &[0, 1_000_001], 1_000_002);
     ok(&cluster, "queue create q --topic t");

@@ -32,7 +32,7 @@ fn back_up(cluster: &Cluster, dir: &Path, flags: &str) -> Ran {
 
 #[test]
 fn replicas_that_cannot_start_are_saved_and_mend_each_other() {
-    let turn = Turn::take("rescue-stopped");
+    let turn = Turn::double("rescue-stopped");
     let mut cluster = with_large_batches(&turn, 3);
     for node in 0..3 {
         flip(in_segment(cluster.data_dir(node), &format!("batch-0{}", node + 3)));

@@ -91,7 +91,7 @@ fn what_is_not_read_holds_nothing_back() {
 /// consumers are dropped at any moment of their start.
 #[test]
 fn a_thousand_partitions_of_one_node_are_followed() {
-    let turn = Turn::take("unread-wide");
+    let turn = Turn::double("unread-wide");
     let cluster = Cluster::start(&turn, 1);
     wire::run(async {
         let (client, producer) = connect(&cluster).await;
