@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Brings the compose file up for real: runs the tour of deploy/README.md, then looks at what a tour can't show (who the nodes
 # run as, what brings them back and what doesn't). Skips, loudly, where there is no engine or no way to a base image;
-# scripts/test/with-engine.sh starts an engine for it.
+# scripts/test/with-engine.sh starts an engine for it. With --fetch it only gets the base image.
 #
 # Everything that it makes has a name of its own and is removed at the end, whatever happens; only Debian's image stays.
 set -euo pipefail
@@ -24,13 +24,14 @@ command -v docker >/dev/null || skip "there is no docker"
 timeout 20 docker info >/dev/null 2>&1 || skip "no container engine answers"
 
 # Debian's image under the name that the Dockerfile uses: pulled where there is a registry, else made from packages.
-base=$(sed -n 's/^FROM \([^ ]*\) AS runtime$/\1/p' deploy/Dockerfile)
+base=$(sed -n 's/^FROM \([^ ]*\) AS base$/\1/p' deploy/Dockerfile)
 if ! docker image inspect "$base" >/dev/null 2>&1; then
     if [ -n "${DLOG_ENGINE_NETWORK:-}" ] || ! timeout 120 docker pull --quiet "$base" >/dev/null 2>&1; then
         [ "$(id -u)" -eq 0 ] || skip "$base can't be pulled, and only root can make it from Debian's packages"
         scripts/fetch/base-image.sh "$base" || skip "$base can neither be pulled nor made from Debian's packages"
     fi
 fi
+[ "${1:-}" != --fetch ] || exit 0
 # The published ports are in the engine's network.
 [ -z "${DLOG_ENGINE_NETWORK:-}" ] || exec nsenter --net="$DLOG_ENGINE_NETWORK" env -u DLOG_ENGINE_NETWORK scripts/test/compose-test.sh
 
@@ -83,7 +84,6 @@ mkdir -p "$top/clone/deploy" "$top/clone/target/debug"
 cp deploy/Dockerfile deploy/docker-compose.yml "$top/clone/deploy/"
 cp .dockerignore LICENSE "$top/clone/"
 scripts/build/notices.sh | gzip >"$top/THIRD-PARTY.gz"
-cp "$binary" "$binary-sql" "$top/clone/target/debug/"
 cd "$top/clone"
 
 is_free() { ! (exec 3<>"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
@@ -95,15 +95,24 @@ done
 export COMPOSE_PROJECT_NAME=$project DLOG_COMPOSE_IMAGE=$image DLOG_COMPOSE_PORTS=$ports COMPOSE_FILE=deploy/docker-compose.yml
 "${compose[@]}" config --quiet || die "the compose file is not valid for $("${compose[@]}" version --short)"
 build() { docker build --quiet --force-rm --file deploy/Dockerfile --target runtime --tag "$image" "$@" . >/dev/null; }
-build || die "the image can't be built after a plain \`make build\`"
-docker rmi --no-prune "$image" >/dev/null
+build --build-arg BINARY=none || die "a fresh clone doesn't get as far as the build inside the image"
+docker rmi "$image" >/dev/null
+install /bin/false target/debug/dlog
+if build 2>"$top/said"; then die "an image is built of a binary that doesn't start"; fi
+grep -q 'target/debug/dlog is missing or does not run' "$top/said" || die "a binary that doesn't start: $(cat "$top/said")"
 mkdir target/dist
 touch target/dist/dlog
 if build --build-arg BINARY=target/dist/dlog 2>"$top/said"; then die "a release's image is built without its licences"; fi
 grep -q 'make notices' "$top/said" || die "a release's image without its licences: $(cat "$top/said")"
+cp "$binary" "$binary-sql" target/debug/
+if ! build 2>"$top/said"; then
+    if grep -q "GLIBC.* not found" "$top/said"; then skip "the binary built here does not run on $base"; fi
+    die "the image can't be built after a plain \`make build\`: $(cat "$top/said")"
+fi
+docker rmi "$image" >/dev/null
 mv "$top/THIRD-PARTY.gz" target/
 build || die "the image can't be built"
-timeout 60 docker run --rm "$image" --version >/dev/null 2>&1 || skip "the binary built here does not run on $base (another glibc?)"
+timeout 60 docker run --rm "$image" --version >/dev/null || die "the image doesn't start"
 docker run --rm --entrypoint sh "$image" -c 'cd /usr/share/doc/dlog && grep -q Apache LICENSE && zgrep -q ^raft THIRD-PARTY.gz' ||
     die "the image lacks its licences"
 
