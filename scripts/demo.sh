@@ -3,17 +3,25 @@
 # and what comes out of the followers is compared with what went in. Ends by itself; exit 0 only if all of it held.
 #
 # Needs only the built binary, bash, coreutils, sed, grep and gzip. DLOG_BIN names another binary, DEMO_KEEP=1 keeps the files.
+# The packages have this script as `dlog-demo`.
 set -euo pipefail
-cd "$(dirname "$0")/.."
 
-dlog=${DLOG_BIN:-${CARGO_TARGET_DIR:-target}/debug/dlog}
-sample=tests/data/flights-20k.jsonl.gz
+top=$(dirname "$(realpath "$0")")/..
+if [ -f "$top/share/dlog/flights-20k.jsonl.gz" ]; then
+    dlog=${DLOG_BIN:-$top/bin/dlog}
+    sample=$top/share/dlog/flights-20k.jsonl.gz
+else
+    dlog=${DLOG_BIN:-${CARGO_TARGET_DIR:-$top/target}/debug/dlog}
+    sample=$top/tests/data/flights-20k.jsonl.gz
+fi
 topic=flights
 partitions=3
 patience=120 # seconds for any one step, on a slow machine
 export LC_ALL=C NO_COLOR=1
 
 dir=$(mktemp -d "${TMPDIR:-/tmp}/dlog-demo.XXXXXXXX")
+# A login or the settings of a real node must not reach the nodes and commands of the demo.
+unset "${!DLOG_@}"
 declare -A pid=()   # our nodes, by name
 readers=()          # our readers
 helpers=()          # the producer and what feeds it
@@ -59,6 +67,9 @@ until_true() {
         sleep 0.1
     done
 }
+
+# A minimal system may lack `cmp`.
+are_equal() { [ "$(sha256sum <"$1")" = "$(sha256sum <"$2")" ]; }
 
 # ---------------------------------------------------------------------------------------------------------- the cluster
 
@@ -210,14 +221,14 @@ done
 readers=()
 for ((p = 0; p < partitions; p++)); do
     count=$(wc -l <"$dir/out-$p")
-    [ "$count" -eq 0 ] || cut -d' ' -f1 "$dir/out-$p" | cmp - <(seq 0 $((count - 1))) || die "partition $p has gaps or repeats in its numbering"
+    [ "$count" -eq 0 ] || are_equal <(cut -d' ' -f1 "$dir/out-$p") <(seq 0 $((count - 1))) || die "partition $p has gaps or repeats in its numbering"
     # Events went in by time, so they must come out by time within a partition.
     cut -d' ' -f2- "$dir/out-$p" | sort -c -s -t, -k1,1 || die "partition $p came out in another order"
     note "partition $p: $count events, numbered 0 to $((count - 1)) without a gap, in order"
 done
 cat "$dir"/out-* | cut -d" " -f2- | sort >"$dir/sorted-out"
 sort "$dir/in" >"$dir/sorted-in"
-cmp "$dir/sorted-in" "$dir/sorted-out" || die "what came out is not what went in"
+are_equal "$dir/sorted-in" "$dir/sorted-out" || die "what came out is not what went in"
 note "All $events events came out of the followers exactly once, byte for byte as they went in."
 
 step "7. The killed node starts again and catches up by itself."
@@ -226,7 +237,7 @@ until_true "the return of node $victim" is_ready "$victim"
 for ((p = 0; p < partitions; p++)); do
     "$dlog" consume "$topic" --partition $p --node "$victim" --timeout ${patience}s --format '%o %v\n' >"$dir/again-$p" 2>>"$dir/client.log" ||
         die "partition $p cannot be read from $victim"
-    cmp "$dir/out-$p" "$dir/again-$p" || die "$victim holds something else in partition $p"
+    are_equal "$dir/out-$p" "$dir/again-$p" || die "$victim holds something else in partition $p"
 done
 note "Its own copies of all $partitions partitions are equal to what was read before."
 

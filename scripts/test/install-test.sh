@@ -134,6 +134,9 @@ in_debian "$root" root "unshare --net bash /srv/deb.sh" || die "the .deb"
 
 # ---- The tarball -----------------------------------------------------------------------------------------------------
 
+say "the demo of the unpacked tarball, without Rust and without root"
+in_debian "$root" nobody 'cd /tmp && tar -xzf /srv/dlog-*.tar.gz && PATH=/usr/bin dlog-*-linux/bin/dlog-demo' || die "the demo"
+
 say "the tarball"
 in_debian "$root" root '
     tar -xzf /srv/dlog-*.tar.gz --strip-components=1 -C /usr/local
