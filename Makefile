@@ -1,6 +1,10 @@
 # `make help-all` lists each target that has a `##` comment, under the `##@` heading above it. `make help` lists
 # those under the first heading.
 
+ifneq ($(shell uname -s),Linux)
+$(error dlog runs only on Linux. Use its container (docs/containers.md), or run make in one: docker run -it -v "$$PWD:/src" -w /src rust:1-bookworm)
+endif
+
 CARGO ?= cargo
 CRATE ?=
 TEST ?=
@@ -31,7 +35,7 @@ TARGET = $${CARGO_TARGET_DIR:-target}
 
 ##@ Main commands
 
-demo: build ## run a three-node cluster that loses its leader but no record
+demo: $(if $(DLOG_BIN),,build) ## run a three-node cluster that loses its leader but no record (DLOG_BIN=path skips the build)
 	@scripts/demo.sh
 
 test: build ## run the quick tests, also with real nodes that are killed
@@ -125,7 +129,8 @@ full: build sql ## run all Rust tests in their long form
 	@scripts/setup.sh --clients
 	@scripts/build/released.sh --all
 	DLOG_TEST_FULL=1 $(CARGO) test --workspace --locked -- $(addprefix --skip ,$(OPTIMISED_TESTS) long::)
-	$(CARGO) build --locked --release -p dlog-server --bin dlog
+	full=$$(scripts/build/rocksdb.sh --full) && ROCKSDB_LIB_DIR=$$full \
+		$(CARGO) build --locked --release -p dlog-server --bin dlog
 	DLOG_TEST_FULL=1 DLOG_BIN=$$(realpath "$(TARGET)/release/dlog") \
 		$(CARGO) test --workspace --locked --test cluster -- $(OPTIMISED_TESTS)
 
@@ -164,6 +169,11 @@ fuzz: setup ## fuzz every decoder (DLOG_FUZZ_SECONDS=600 DLOG_FUZZ_SEED=1)
 
 setup: ## check the build tools, and install them on Debian or Ubuntu
 	@scripts/setup.sh
+
+warm: ## fill the caches of a new machine for .ci/run, without running a test (needs root)
+	@scripts/setup.sh --ci
+	@scripts/test/stages.sh compile
+	@bash .ci/run fetch
 
 help: ## list the main commands
 	@$(MAKE) --no-print-directory help-all | sed '/^$$/,$$d'
