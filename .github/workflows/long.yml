@@ -1,5 +1,4 @@
 # The checks that take too long for every change. They run twice a week, and a release needs them.
-# This workflow has not run yet.
 name: Long checks
 
 on:
@@ -66,7 +65,7 @@ jobs:
             scripts/setup.sh --ci
             DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends ${{ matrix.apt }}
             micromamba create -y -q -p /opt/tools -c conda-forge ${{ matrix.conda }}
-            export PATH="$PATH:/opt/tools/bin"
+            export PATH="/opt/tools/bin:$PATH"
             ${{ matrix.before }}
             make ${{ matrix.target }} ${{ matrix.with }}
 

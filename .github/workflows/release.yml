@@ -1,5 +1,5 @@
 # Publishes the tarball, the .deb and the image when a tag such as v0.7.0 is pushed, and its commit passes all tests.
-# This workflow has not run yet. Its steps use the same scripts as `make package` and the compose test.
+# Its steps use the same scripts as `make package` and the compose test.
 name: Release
 
 on:
@@ -10,10 +10,33 @@ permissions:
   contents: read
 
 jobs:
+  # The other jobs take hours, so mistakes of the set-up are found first.
+  check:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    permissions:
+      contents: read
+      packages: write
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+
+      - name: Check the tag and the registry
+        env:
+          IMAGE: ${{ vars.IMAGE }}
+          REGISTRY_USER: ${{ vars.REGISTRY_USER || github.actor }}
+          REGISTRY_TOKEN: ${{ secrets.REGISTRY_TOKEN || github.token }}
+        run: |
+          scripts/build/check-tag.sh "$GITHUB_REF_NAME"
+          docker login "${IMAGE%%/*}" --username "$REGISTRY_USER" --password-stdin <<<"$REGISTRY_TOKEN"
+
   ci:
+    needs: check
     uses: ./.github/workflows/ci.yml
 
   long:
+    needs: check
     uses: ./.github/workflows/long.yml
 
   build:
@@ -41,7 +64,8 @@ jobs:
       - name: Check the packages
         run: |
           test "$(target/dist/dlog --version)" = "dlog ${GITHUB_REF_NAME#v}"
-          DLOG_BIN=target/dist/dlog scripts/demo.sh
+          tar -xzf target/package/dlog-*.tar.gz -C "$RUNNER_TEMP"
+          "$RUNNER_TEMP"/dlog-*-linux/bin/dlog-demo
 
       - name: Build the image
         run: |
@@ -80,7 +104,7 @@ jobs:
           REGISTRY_USER: ${{ vars.REGISTRY_USER || github.actor }}
           REGISTRY_TOKEN: ${{ secrets.REGISTRY_TOKEN || github.token }}
         run: |
-          tagged=${IMAGE:?set the repository variable IMAGE}:${GITHUB_REF_NAME#v}
+          tagged=$IMAGE:${GITHUB_REF_NAME#v}
           docker login "${IMAGE%%/*}" --username "$REGISTRY_USER" --password-stdin <<<"$REGISTRY_TOKEN"
           for arch in amd64 arm64; do
             docker load <"image-$arch.tar"

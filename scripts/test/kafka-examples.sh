@@ -21,7 +21,10 @@ if ! command -v go >/dev/null || ! compgen -G '/usr/share/gocode/src/github.com/
     [ "$(id -u)" -eq 0 ] || as_root=(sudo)
     # Its name tells who keeps it, and that has changed.
     sarama=$(apt-cache pkgnames golang-github- | grep -xE 'golang-github-(ibm|shopify)-sarama-dev' | sort | head -n 1)
-    "${as_root[@]}" apt-get install -y -qq --no-install-recommends librdkafka-dev golang-go "$sarama" >&2
+    packages=(librdkafka-dev "$sarama")
+    # Debian's Go is too old for the other parts, and must not hide a newer one.
+    command -v go >/dev/null || packages+=(golang-go)
+    "${as_root[@]}" apt-get install -y -qq --no-install-recommends "${packages[@]}" >&2
 fi
 
 say "compiling the examples"

@@ -24,7 +24,11 @@ part_clients() {
     scripts/fetch/jars.sh "$folder/connect" org.apache.kafka:connect-{runtime,file}:4.3.0
     DLOG_KAFKA_CONNECT="$folder/connect/*"
     DLOG_KAFKA_PYTHON_2=$folder/kafka-python-2.3.3
-    [ -d "$DLOG_KAFKA_PYTHON_2" ] || python3 -m pip install --quiet --no-deps --target "$DLOG_KAFKA_PYTHON_2" kafka-python==2.3.3
+    # Debian's Python has pip only inside an environment.
+    scripts/setup.sh --python
+    scripts/fetch/python-env.sh "$PWD/target/python" tests/interop/requirements.txt
+    [ -d "$DLOG_KAFKA_PYTHON_2" ] ||
+        target/python/bin/pip install --quiet --no-deps --target "$DLOG_KAFKA_PYTHON_2" kafka-python==2.3.3
     DLOG_RDKAFKA=$(scripts/fetch/kafka-rust.sh)/client
     DLOG_KAFKA_GO=$(scripts/fetch/kafka-go.sh)
     DLOG_KAFKA_NODE=$(scripts/fetch/kafka-node.sh)

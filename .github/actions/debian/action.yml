@@ -11,14 +11,15 @@ runs:
   steps:
     # The tests install SeaweedFS with it.
     - uses: mamba-org/setup-micromamba@v2
-    # Privileged, because the tests create network namespaces and start a Docker engine.
+    # Privileged, because the tests create network namespaces and start a Docker engine. Those of tiered storage keep
+    # several GB in /dev/shm.
     - shell: bash
       env:
         COMMAND: ${{ inputs.run }}
       run: |
         version=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
         trap 'sudo chown -R "$USER" . "$RUNNER_TEMP/cache"' EXIT
-        docker run --rm --init --privileged --volume "$PWD:/src" --workdir /src \
+        docker run --rm --init --privileged --shm-size 8g --volume "$PWD:/src" --workdir /src \
           --volume "$(type -P micromamba):/usr/local/bin/micromamba:ro" \
           --volume "$RUNNER_TEMP/cache/registry:/usr/local/cargo/registry" \
           --volume "$RUNNER_TEMP/cache:/cache" --env XDG_CACHE_HOME=/cache "rust:$version-bookworm" \
