@@ -66,6 +66,8 @@ jobs:
             DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends ${{ matrix.apt }}
             micromamba create -y -q -p /opt/tools -c conda-forge ${{ matrix.conda }}
             export PATH="/opt/tools/bin:$PATH"
+            # conda-forge's Go would look for conda-forge's C compiler.
+            if command -v go; then go env -w CC=cc CXX=c++; fi
             ${{ matrix.before }}
             make ${{ matrix.target }} ${{ matrix.with }}
 

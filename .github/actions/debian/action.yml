@@ -12,7 +12,7 @@ runs:
     # The tests install SeaweedFS with it.
     - uses: mamba-org/setup-micromamba@v2
     # Privileged, because the tests create network namespaces and start a Docker engine. Those of tiered storage keep
-    # several GB in /dev/shm.
+    # several GB in /dev/shm. Without LANG, Java 17 reads its sources and arguments as ASCII.
     - shell: bash
       env:
         COMMAND: ${{ inputs.run }}
@@ -22,5 +22,5 @@ runs:
         docker run --rm --init --privileged --shm-size 8g --volume "$PWD:/src" --workdir /src \
           --volume "$(type -P micromamba):/usr/local/bin/micromamba:ro" \
           --volume "$RUNNER_TEMP/cache/registry:/usr/local/cargo/registry" \
-          --volume "$RUNNER_TEMP/cache:/cache" --env XDG_CACHE_HOME=/cache "rust:$version-bookworm" \
+          --volume "$RUNNER_TEMP/cache:/cache" --env XDG_CACHE_HOME=/cache --env LANG=C.UTF-8 "rust:$version-bookworm" \
           sh -ec "rustup component add clippy rustfmt; git config --global safe.directory '*'; $COMMAND"

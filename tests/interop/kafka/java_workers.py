@@ -26,7 +26,7 @@ JAVA += ["-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"]
 def compiled(name, libraries, folder):
     """The command that runs a program of this directory."""
     source = Path(__file__).with_name(f"{name}.java")
-    subprocess.run(["javac", "-proc:none", "-cp", libraries, "-d", folder, source], check=True)
+    subprocess.run(["javac", "-encoding", "UTF-8", "-proc:none", "-cp", libraries, "-d", folder, source], check=True)
     return [*JAVA, "-cp", f"{libraries}:{folder}", name]
 
 
