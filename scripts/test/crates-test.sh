@@ -1,20 +1,29 @@
 #!/usr/bin/env bash
 # Packages dlog-client and the two crates that it needs, and type-checks the packaged sources with
-# their tests and examples, away from the repository's other files.
+# their tests and examples, away from the repository's other files. target/crates is then the
+# workspace to publish them from.
 #
 # This replaces the verification of `cargo package`, which would build every dependency again. With
 # the workspace's lock file, profile and target folder, most of them are already checked.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
-crates=(dlog-core dlog-protocol dlog-client)
+crates=(dlog-records dlog-protocol dlog-client)
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 work=$target/crates-test
-rm -rf "$work"
-mkdir -p "$work"
+staged=$target/crates
+rm -rf "$work" "$staged"
+mkdir -p "$work" "$staged"
 
-cargo package --quiet --locked --allow-dirty --no-verify --exclude-lockfile \
-    --target-dir "$work" "${crates[@]/#/--package=}"
+# Another project has the name dlog-core in the registry. Only this copy is renamed, because programs that depend on the
+# package by path or git know it by that name. Its library stays dlog_core.
+cp -rL dlog-core dlog-protocol dlog-client Cargo.lock "$staged/"
+sed -e '/^members = /,/^default-members/c members = ["dlog-core", "dlog-protocol", "dlog-client"]' \
+    -e 's/^dlog-core = { path/dlog-core = { package = "dlog-records", path/' -e '/^\[profile/,$d' Cargo.toml >"$staged/Cargo.toml"
+sed -i -e 's/^name = "dlog-core"/name = "dlog-records"/' -e '$a\\n[lib]\nname = "dlog_core"' "$staged/dlog-core/Cargo.toml"
+
+cargo package --quiet --allow-dirty --no-verify --exclude-lockfile --manifest-path "$staged/Cargo.toml" \
+    --target-dir "$work" --workspace
 
 for crate in "${crates[@]}"; do
     mkdir "$work/$crate"
@@ -31,7 +40,7 @@ cp Cargo.lock "$work/"
 {
     printf '[workspace]\nresolver = "3"\nmembers = [%s]\n' "$(printf '"%s", ' "${crates[@]}")"
     echo '[patch.crates-io]'
-    for crate in dlog-core dlog-protocol; do echo "$crate.path = \"$crate\""; done
+    for crate in dlog-records dlog-protocol; do echo "$crate.path = \"$crate\""; done
     sed -n '/^\[profile\.dev\]/,/^\[profile\.release\]/p' Cargo.toml
 } >"$work/Cargo.toml"
 
