@@ -22,7 +22,11 @@ for folder in build deps .fingerprint; do
     how=(-a)
     if [ $folder = deps ]; then
         own+=(-o ! '(' -name 'lib*' -o -name '*.d' ')')
-        [ "$(stat -c %d "$from")" != "$(stat -c %d "$to")" ] || how=(-al)
+        # Only a trial tells, because two mounts of one file system allow no link either.
+        if ln "$from/.cargo-lock" "$to/link" 2>/dev/null; then
+            rm "$to/link"
+            how=(-al)
+        fi
     fi
     mkdir -p "$to/$folder"
     find "$from/$folder" -mindepth 1 -maxdepth 1 ! '(' "${own[@]}" ')' -exec cp "${how[@]}" -t "$to/$folder" {} +

@@ -158,7 +158,8 @@ rm -rf "$compiled"
 mkdir -p "$compiled/debug"
 for built in "$target/debug" "${XDG_CACHE_HOME:-$HOME/.cache}/dlog/sql/debug"; do
     cp -a "$built"/{.fingerprint,build} "$compiled/debug/"
-    cp -alf "$built/deps" "$compiled/debug/"
+    # No link leads from one mount to another. A copy must not write through the links that are there.
+    cp -alf "$built/deps" "$compiled/debug/" 2>/dev/null || cp -a --remove-destination "$built/deps" "$compiled/debug/"
 done
 rm -rf "$compiled"/debug/{.fingerprint,build,deps}/{,lib}dlog*
 cargo_home=${CARGO_HOME:-$HOME/.cargo}
