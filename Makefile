@@ -170,7 +170,7 @@ fuzz: setup ## fuzz every decoder (DLOG_FUZZ_SECONDS=600 DLOG_FUZZ_SEED=1)
 setup: ## check the build tools, and install them on Debian or Ubuntu
 	@scripts/setup.sh
 
-warm: ## fill the caches of a new machine for .ci/run, without running a test (needs root)
+warm: ## fill the caches of a new machine for .ci/run (needs root)
 	@scripts/setup.sh --ci
 	@scripts/test/stages.sh compile
 	@bash .ci/run fetch

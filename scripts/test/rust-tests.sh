@@ -3,7 +3,7 @@
 # Each test is printed with its time.
 #
 #   scripts/test/rust-tests.sh build [quick]    compiles all of them, or only what the quick part needs
-#   scripts/test/rust-tests.sh PART [KIND]      runs the tests of a part of tests/parts.txt, or of several with commas between
+#   scripts/test/rust-tests.sh PART [KIND]      runs the tests of a part of tests/parts.txt, or those of other,slow together
 #   scripts/test/rust-tests.sh list PART        names them
 #
 # A KIND is `unit` for those that only compute, `sockets` for those of the server and the client, which have timeouts,
