@@ -1,10 +1,11 @@
-//! The settings of a broker. Those that can be changed are the cluster's defaults for new topics.
+//! The settings of a broker. Those that can be changed are the cluster's defaults.
 
 use super::configs::{self, Config, Kind, Source, default_of, kind_of, no_effect};
 use super::errors::KafkaError;
 use dlog_node::api::NodeContext;
 use dlog_replication::command::SetTopicDefaults;
 use dlog_replication::settings::Setting;
+use dlog_replication::settings::expirations::{Expirations, OFFSETS_RETENTION, PRODUCER_EXPIRATION};
 use kafka_protocol::ResponseError;
 
 const HOUR_MS: u64 = 3_600_000;
@@ -39,7 +40,14 @@ pub fn of_node(context: &NodeContext) -> Vec<Config> {
             fixed("num.partitions", partitions, Kind::Int, "The partitions of a new topic."),
         ),
     ];
-    configs::settings().filter_map(default).chain(others).collect()
+    configs::settings().filter_map(default).chain(others).chain(expirations(catalogue.expirations())).collect()
+}
+
+fn expirations(all: Expirations) -> [Config; 2] {
+    let (minutes, ms) = (all.of_offsets().as_secs() / 60, all.of_producers().as_millis());
+    let offsets = fixed(OFFSETS_RETENTION, minutes, Kind::Int, "How long a group without members keeps its offsets.");
+    let producers = fixed(PRODUCER_EXPIRATION, ms, Kind::Int, "How long a partition remembers an idle producer.");
+    [changeable(all.offsets_minutes.is_some(), offsets), changeable(all.producers_ms.is_some(), producers)]
 }
 
 /// Those that are set for all nodes together.
@@ -70,8 +78,10 @@ pub fn to_dlog(name: &str, value: &str) -> Result<String, KafkaError> {
         return configs::to_dlog(setting.kafka_name, value);
     }
     if !is_default(name) {
-        let text =
-            format!("{name:.80} can't be changed: of a broker's settings, dlog takes only the defaults of topics");
+        let text = format!(
+            "{name:.80} can't be changed: of a broker's settings, dlog takes only the defaults of topics, \
+             {OFFSETS_RETENTION} and {PRODUCER_EXPIRATION}"
+        );
         return Err((ResponseError::InvalidRequest.code(), text));
     }
     Ok(value.to_owned())

@@ -147,6 +147,7 @@ pub fn config(data_dir: &Path) -> NodeConfig {
         journal_dir: None,
         disk_stall: DISK_STALL,
         transaction_timeout_max: crate::base::config::TRANSACTION_TIMEOUT_MAX,
+        expiry_check_interval: crate::base::config::EXPIRY_CHECK_INTERVAL,
         kafka_members: crate::base::config::KAFKA_MEMBERS,
         tier: None,
         oidc: None,

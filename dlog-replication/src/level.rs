@@ -15,7 +15,7 @@
 //! | 5 | those of the list below; version 0.4.0 |
 //! | 6 | those of the list below; version 0.5.0 |
 //! | 7 | those of the list below; version 0.6.0 |
-//! | 8 | the same as at level 7; version 0.7.0 |
+//! | 8 | those of the list below; version 0.7.0 |
 //!
 //! Level 3 allows:
 //! - several listeners: [`RegisterNode::further_client_addresses`](crate::RegisterNode)
@@ -58,6 +58,10 @@
 //! - five replicas for coordinators
 //! - the dead jobs of queues and the settings of unused names, in the states of coordinators
 //! - changes of queues in the audit: [`NoteChange`](crate::command::NoteChange)
+//!
+//! Level 8 allows:
+//! - how long groups and producers are remembered: [`Expirations`](crate::settings::expirations::Expirations)
+//! - the ends of long locks, in the states of coordinators
 
 use crate::command::CommandBody;
 use crate::settings::level_of;
@@ -128,6 +132,10 @@ pub const LEVEL_OF_DEAD_JOBS: u32 = 7;
 pub const LEVEL_OF_PRESETS: u32 = 7;
 /// The level from which the audit has the changes of queues.
 pub const LEVEL_OF_NOTED_CHANGES: u32 = 7;
+/// The level from which a cluster can choose when groups and producers expire.
+pub const LEVEL_OF_EXPIRATIONS: u32 = 8;
+/// The level from which queues store when long locks end. An older coordinator would store no renewal.
+pub const LEVEL_OF_LOCK_ENDS: u32 = 8;
 
 impl CommandBody {
     /// The level that the catalogue must have before such a command may be proposed.
@@ -150,6 +158,7 @@ impl CommandBody {
             CommandBody::SetTierStore(_) => LEVEL_OF_TIERING,
             CommandBody::NoteCopies(_) => LEVEL_OF_COPY_NOTES,
             CommandBody::SetGroupSession(_) => LEVEL_OF_GROUP_SESSIONS,
+            CommandBody::SetTopicDefaults(set) if set.expirations.is_some() => LEVEL_OF_EXPIRATIONS,
             CommandBody::SetTopicDefaults(_) => LEVEL_OF_TOPIC_DEFAULTS,
             CommandBody::NoteChange(_) => LEVEL_OF_NOTED_CHANGES,
             // `RaiseLevel` is proposed only once every node has reported that it supports it.

@@ -5,6 +5,7 @@
 //! [`TopicSettings::notes`] tells which have no effect, or another value in effect.
 
 mod batches;
+pub mod expirations;
 mod mirrors;
 mod policy;
 mod stored;

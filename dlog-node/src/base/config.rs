@@ -63,6 +63,8 @@ pub struct NodeConfig {
     pub disk_stall: StallBounds,
     /// The longest timeout that a producer may choose for its transactions.
     pub transaction_timeout_max: Duration,
+    /// The time between two searches for expired groups and transactional ids.
+    pub expiry_check_interval: Duration,
     pub kafka_members: MemberTimes,
     /// The node's limit on file descriptors: that of the process, or its share of it.
     pub file_handles: u64,
@@ -128,6 +130,8 @@ pub const DISK_STALL: StallBounds =
     StallBounds { stuck_after: Duration::from_secs(10), hopeless_after: Duration::from_secs(60) };
 /// The default for the longest timeout of a transaction. It is the one that Flink asks for.
 pub const TRANSACTION_TIMEOUT_MAX: Duration = Duration::from_secs(3600);
+/// The default, as in Kafka, and the longest allowed: each start of a node waits for it again.
+pub const EXPIRY_CHECK_INTERVAL: Duration = Duration::from_secs(600);
 
 /// The times of members with `group.protocol=consumer`, which can't choose their own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -197,7 +201,7 @@ impl NodeConfig {
             "--transaction-timeout-max is {:?}; it must be between 1s and 7d",
             self.transaction_timeout_max
         );
-        self.kafka_members.check()?;
+        self.check_times()?;
         self.check_topic_defaults()?;
         let clients = self.clients.iter().map(|client| &client.listen);
         let listeners: Vec<&ListenOn> = clients.chain([&self.peer_listen]).chain(&self.ops_listen).collect();
@@ -235,6 +239,15 @@ impl NodeConfig {
             );
         }
         Ok(())
+    }
+
+    fn check_times(&self) -> anyhow::Result<()> {
+        ensure!(
+            (Duration::from_secs(1)..=EXPIRY_CHECK_INTERVAL).contains(&self.expiry_check_interval),
+            "--expiry-check-interval is {:?}; it must be between 1s and 10m",
+            self.expiry_check_interval
+        );
+        self.kafka_members.check()
     }
 
     fn check_topic_defaults(&self) -> anyhow::Result<()> {

@@ -144,6 +144,7 @@ pub fn describe(catalogue: &Catalogue, body: &CommandBody) -> String {
         },
         CommandBody::SetTopicDefaults(set) => {
             let counts = [("partitions", set.partitions), ("replicas", set.replicas)].into_iter();
+            let counts = counts.chain(set.expirations.unwrap_or_default().listed().map(|(name, it)| (name, Some(it))));
             let counts = counts.filter_map(|(name, count)| match count? {
                 0 => Some(format!("{name}=default")),
                 count => Some(format!("{name}={count}")),

@@ -9,7 +9,7 @@ use crate::state::context::NodeContext;
 use dlog_core::LogId;
 use dlog_core::error::ErrorDetail;
 use dlog_replication::command::SetTopicDefaults;
-use dlog_replication::level::{LEVEL_OF_ACCESS, LEVEL_OF_TOPIC_DEFAULTS};
+use dlog_replication::level::LEVEL_OF_ACCESS;
 use dlog_replication::{
     Catalogue, Command, CommandBody, CommandId, CommandOutcome, FoundCluster, RegisterNode, Rejection,
 };
@@ -75,8 +75,9 @@ pub async fn register(context: &Arc<NodeContext>, registered: &watch::Sender<boo
         }
     }
     enter(context, &command(whole)).await?;
-    let has_level = |catalogue: &Arc<Catalogue>| catalogue.level() >= LEVEL_OF_TOPIC_DEFAULTS;
-    if context.config.topic_defaults.is_some() && !has_level(&context.catalogue()) {
+    let level = context.config.topic_defaults.clone().map_or(0, |set| CommandBody::SetTopicDefaults(set).level());
+    let has_level = |catalogue: &Arc<Catalogue>| catalogue.level() >= level;
+    if !has_level(&context.catalogue()) {
         tracing::warn!("--topic-defaults takes effect after `dlog cluster finish-upgrade`");
         registered.send_replace(true);
         if context.catalogue.clone().wait_for(has_level).await.is_err() {

@@ -9,11 +9,9 @@ use dlog_groups::transactions::{self, Described};
 use dlog_protocol::v1::NodeTrouble;
 use dlog_replication::health::REASONS_PER_CODE_MAX;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
-/// Expired ids are searched at one of this many looks.
-const LOOKS_PER_EXPIRY: u32 = 300;
 /// The most ids that one request deletes.
 const FORGOTTEN_AT_ONCE: usize = 256;
 /// A transaction is stuck if it is open for this long, or ending for this long.
@@ -22,13 +20,15 @@ const STUCK_ENDING_MS: i64 = 10_000;
 
 /// Runs until the node stops.
 pub async fn keep_watching(context: Arc<NodeContext>) {
-    for look in (1..=LOOKS_PER_EXPIRY).cycle() {
+    let mut searched = Instant::now();
+    loop {
         tokio::time::sleep(LOOK_EVERY).await;
         let states = context.groups.led_states(&context);
         let read = move || states.iter().flat_map(|(_, state)| transactions::busy(&**state)).collect();
         let busy = Arc::new(tokio::task::spawn_blocking(read).await.unwrap_or_default());
         *context.groups.busy.lock().expect("no holder panics") = busy;
-        if look == LOOKS_PER_EXPIRY {
+        if searched.elapsed() >= context.config.expiry_check_interval {
+            searched = Instant::now();
             forget_expired(&context).await;
         }
     }

@@ -145,6 +145,7 @@ impl Groups {
             clock_agreement: Arc::clone(&context.clock_agreement),
             took_over: self.took_over.clone(),
             led: Arc::clone(&self.led),
+            expire_every: context.config.expiry_check_interval,
         };
         tokio::spawn(task.run(queue));
         Ok(sender)

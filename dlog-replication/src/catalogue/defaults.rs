@@ -10,6 +10,7 @@ use super::topics::refuse_setting;
 use crate::changes::Changes;
 use crate::command::{CreateTopic, SetTopicDefaults};
 use crate::outcome::{CommandOutcome, Rejection, RejectionCode};
+use crate::settings::expirations::Expirations;
 use crate::settings::{DISCARD, MIN_IN_SYNC, REMOTE_STORAGE, Setting, SettingChanges, TopicSettings};
 use dlog_core::limits::{PARTITIONS_PER_TOPIC_MAX, REPLICAS_PER_PARTITION_MAX};
 use std::collections::BTreeMap;
@@ -29,6 +30,8 @@ pub struct TopicDefaults {
     pub replicas: u32,
     #[prost(message, required, tag = "3")]
     pub settings: TopicSettings,
+    #[prost(message, optional, tag = "4")]
+    pub expirations: Option<Expirations>,
 }
 
 impl TopicDefaults {
@@ -40,6 +43,7 @@ impl TopicDefaults {
         set.settings.validate().map_err(refuse_setting)?;
         let changes = SettingChanges { settings: set.settings.clone(), defaults: set.removed.clone() };
         let changed = TopicDefaults {
+            expirations: self.expirations.unwrap_or_default().changed(set.expirations.unwrap_or_default()),
             partitions: set.partitions.unwrap_or(self.partitions),
             replicas: set.replicas.unwrap_or(self.replicas),
             settings: self.settings.altered(&changes).map_err(refuse_setting)?.activated(&set.settings, crate::LEVEL),
@@ -67,6 +71,7 @@ impl TopicDefaults {
     /// Those that are set, as [`SetTopicDefaults::requested`] takes them.
     pub fn listed(&self) -> BTreeMap<String, String> {
         let counts = [("partitions", self.partitions), ("replicas", self.replicas)].into_iter();
+        let counts = counts.chain(self.expirations.unwrap_or_default().listed());
         let counts = counts.filter(|(_, count)| *count > 0).map(|(name, count)| (name.to_owned(), count.to_string()));
         counts.chain(self.settings.all_own().map(|(setting, value)| (setting.name.to_owned(), value))).collect()
     }
@@ -80,6 +85,10 @@ impl Catalogue {
     /// `None` if the cluster has never had any.
     pub fn topic_defaults(&self) -> Option<&TopicDefaults> {
         self.defaults.as_ref()
+    }
+
+    pub fn expirations(&self) -> Expirations {
+        self.defaults.as_ref().and_then(|defaults| defaults.expirations).unwrap_or_default()
     }
 
     pub(super) fn set_topic_defaults(
@@ -180,6 +189,21 @@ mod tests {
     }
 
     #[test]
+    fn expirations_are_set_and_reset_one_by_one() {
+        let mut catalogue = cluster(&["", "", ""]);
+        for (pairs, minutes) in [
+            ("partitions=2", [10_080, 1440]),
+            ("offsets.retention.minutes=90d", [129_600, 1440]),
+            ("producer.id.expiration.ms=900000", [129_600, 15]),
+            ("offsets.retention.minutes=5 producer.id.expiration.ms=", [5, 1440]),
+        ] {
+            set(&mut catalogue, pairs).expect(pairs);
+            let all = Catalogue::load(catalogue.applied(), catalogue.entries()).expect("its own entries").expirations();
+            assert_eq!([all.of_offsets(), all.of_producers()].map(|time| time.as_secs() / 60), minutes, "{pairs}");
+        }
+    }
+
+    #[test]
     fn defaults_that_no_topic_could_take_are_refused() {
         let mut catalogue = cluster(&["", "", ""]);
         for (pairs, says) in [
@@ -190,6 +214,10 @@ mod tests {
             ("mirror.source=other/id", "can't have a default"),
             ("retention.discard=new", "retention.bytes"),
             ("min.insync.replicas=3", "majority"),
+            ("offsets.retention.minutes=0", "1 to"),
+            ("offsets.retention.minutes=90s", "1 to"),
+            ("producer.id.expiration.ms=14m", "from 15m"),
+            ("producer.id.expiration.ms=25d", "from 15m"),
             ("num.io.threads=8", "there is no"),
         ] {
             let error = set(&mut catalogue, pairs).expect_err(pairs);

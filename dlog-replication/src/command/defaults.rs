@@ -1,5 +1,6 @@
 //! The command that changes the defaults of new topics.
 
+use crate::settings::expirations::{Expirations, OFFSETS_RETENTION, PRODUCER_EXPIRATION};
 use crate::settings::{Setting, SettingChanges, SettingError, TopicSettings};
 use dlog_core::limits::{PARTITIONS_PER_TOPIC_MAX, REPLICAS_PER_PARTITION_MAX};
 use std::collections::BTreeMap;
@@ -28,6 +29,8 @@ pub struct SetTopicDefaults {
     /// Whether nothing changes if the cluster has ever had defaults.
     #[prost(bool, tag = "5")]
     pub only_first: bool,
+    #[prost(message, optional, tag = "6")]
+    pub expirations: Option<Expirations>,
 }
 
 impl SetTopicDefaults {
@@ -36,6 +39,8 @@ impl SetTopicDefaults {
         match key {
             "partitions" | "num.partitions" => Some("partitions"),
             "replicas" | "default.replication.factor" => Some("replicas"),
+            OFFSETS_RETENTION => Some(OFFSETS_RETENTION),
+            PRODUCER_EXPIRATION => Some(PRODUCER_EXPIRATION),
             _ if let Some((_, name, _)) = IN_OTHER_UNITS.iter().find(|(other, ..)| *other == key) => Some(name),
             _ => Setting::named(key).ok().or_else(|| Setting::of_broker(key)).map(|setting| setting.name),
         }
@@ -73,9 +78,10 @@ impl SetTopicDefaults {
         };
         let partitions = count("partitions", PARTITIONS_PER_TOPIC_MAX)?;
         let replicas = count("replicas", REPLICAS_PER_PARTITION_MAX)?;
+        let expirations = Expirations::requested(&mut normal)?;
         // One replica meets every guarantee. The catalogue checks them against the real number.
         let SettingChanges { settings, defaults } = SettingChanges::requested(&normal, 1, crate::LEVEL)?;
-        Ok(SetTopicDefaults { partitions, replicas, settings, removed: defaults, only_first: false })
+        Ok(SetTopicDefaults { partitions, replicas, settings, removed: defaults, only_first: false, expirations })
     }
 }
 

@@ -21,7 +21,7 @@ use dlog_format::units;
 use dlog_http::settings::{HttpConfig, HttpMode, Origins};
 use dlog_metrics::process;
 use dlog_node::base::certificates::Certificates;
-use dlog_node::base::config::{DISK_STALL, KAFKA_MEMBERS, MemberTimes, NodeConfig, SHARDS_MAX};
+use dlog_node::base::config::{DISK_STALL, EXPIRY_CHECK_INTERVAL, KAFKA_MEMBERS, MemberTimes, NodeConfig, SHARDS_MAX};
 use dlog_node::base::user_rules::UserRules;
 use dlog_replication::command::SetTopicDefaults;
 use dlog_storage::StallBounds;
@@ -131,6 +131,9 @@ pub struct ServeArgs {
     /// on every node [default: 1h]
     #[arg(long, env = "DLOG_TRANSACTION_TIMEOUT_MAX", value_name = "DURATION")]
     pub transaction_timeout_max: Option<String>,
+    /// Time between two searches for expired groups and transactional ids, from 1s to 10m [default: 10m]
+    #[arg(long, env = "DLOG_EXPIRY_CHECK_INTERVAL", value_name = "DURATION")]
+    pub expiry_check_interval: Option<String>,
     /// Time between the heartbeats of Kafka's consumers with group.protocol=consumer [default: 5s]
     #[arg(long, env = "DLOG_KAFKA_HEARTBEAT_INTERVAL", value_name = "DURATION")]
     pub kafka_heartbeat_interval: Option<String>,
@@ -203,6 +206,8 @@ impl ServeArgs {
                 units::duration,
             )?
             .unwrap_or(dlog_node::base::config::TRANSACTION_TIMEOUT_MAX),
+            expiry_check_interval: parsed("--expiry-check-interval", self.expiry_check_interval, units::duration)?
+                .unwrap_or(EXPIRY_CHECK_INTERVAL),
             kafka_members: member_times(self.kafka_heartbeat_interval, self.kafka_session_timeout)?,
             disk_stall: StallBounds {
                 stuck_after: parsed("--disk-stuck-after", self.disk_stuck_after, units::duration)?

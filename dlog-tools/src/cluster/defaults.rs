@@ -8,10 +8,13 @@ use dlog_format::exit::Exit;
 use dlog_format::out;
 use serde_json::json;
 
+const EXPIRATIONS: [&str; 2] = ["offsets.retention.minutes", "producer.id.expiration.ms"];
+
 #[derive(clap::Args, Debug)]
 pub struct DefaultsArgs {
     /// Default to change; can be repeated. Keys: partitions, replicas, the settings of `dlog topic
-    /// create`, and Kafka's broker settings such as log.retention.hours. KEY= removes a default
+    /// create`, and Kafka's broker settings such as log.retention.hours. offsets.retention.minutes and
+    /// producer.id.expiration.ms also apply to existing groups and producers. KEY= removes a default
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
     config: Vec<(String, String)>,
     /// Show the defaults after the change, without changing anything
@@ -29,11 +32,16 @@ pub async fn run(args: DefaultsArgs) -> anyhow::Result<Exit> {
     let defaults = if config.is_empty() {
         admin.topic_defaults().await.context("can't read the defaults")?
     } else {
+        let expirations = Vec::from_iter(EXPIRATIONS.into_iter().filter(|key| config.contains_key(*key)));
+        let is_for_topics = config.len() > expirations.len();
         let changed = admin.alter_topic_defaults(config, args.dry_run).await.context("can't change the defaults")?;
         if args.dry_run {
             out::note("nothing was changed; without --dry-run, new topics would get these defaults");
-        } else {
+        } else if is_for_topics {
             out::note("changed the defaults of new topics; existing ones keep their settings (`dlog topic alter`)");
+        }
+        for key in expirations {
+            out::note(format!("{key} applies to the whole cluster, and time that has already passed counts"));
         }
         changed
     };

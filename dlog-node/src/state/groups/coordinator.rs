@@ -52,6 +52,7 @@ pub struct Task {
     /// The last time that a coordinator on this node took over from another.
     pub took_over: watch::Sender<MonotonicTime>,
     pub led: Arc<Led>,
+    pub expire_every: Duration,
 }
 
 impl Environment for Task {
@@ -72,7 +73,8 @@ impl Task {
     /// Runs until the replica is deleted or the node stops.
     pub async fn run(self, mut queue: mpsc::UnboundedReceiver<Asked>) {
         let (mut progress, mut led_term) = (self.handle.watch(), None);
-        let mut driver = Driver::<Coordinator<Waiting>>::new(DriverOptions::default());
+        let options = DriverOptions { expire_every: self.expire_every, ..DriverOptions::default() };
+        let mut driver = Driver::<Coordinator<Waiting>>::new(options);
         loop {
             while let Ok((request, waiting)) = queue.try_recv() {
                 driver.request(request, waiting);
@@ -182,6 +184,7 @@ mod tests {
         let task = Task {
             took_over: watch::Sender::default(),
             led: Arc::default(),
+            expire_every: DriverOptions::default().expire_every,
             handle: Arc::new(ReplicaHandle::new(LogId::FIRST_STATE, replica, inbox, seen, None)),
             state: States::new(database).of(replica),
             catalogue: watch::channel(Arc::default()).1,
