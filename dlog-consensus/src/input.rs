@@ -108,6 +108,10 @@ pub enum Input {
     /// Whether a leader counts the bytes that the log holds, for its status. A proposal with a
     /// bound turns this on as well.
     CountBytes(bool),
+    /// The entries up to this one were committed at least [`crate::RETRIES_END_AFTER`] ago.
+    RetriesEnded { through: LogIndex },
+    /// A leader shall forget the producers that have no batch after this entry.
+    ExpireProducers { through: LogIndex },
     /// The answer to [`crate::Output::Measure`].
     Measured {
         span: Span,

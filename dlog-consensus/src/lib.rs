@@ -122,7 +122,7 @@ pub use host::{Host, HostOutputs};
 pub use input::{FetchError, Input, Proposal};
 pub use membership::{Membership, MembershipError, Standing, decode_membership, encode_membership};
 pub use message::{MessageKind, NUMBER_MAX, PeerMessage, WireEntry, WireSnapshot};
-pub use options::ReplicaOptions;
+pub use options::{RETRIES_END_AFTER, ReplicaOptions};
 pub use output::{Appended, FetchId, Output, ReplicaProgress, Reply, Role, WriteId};
 pub use payload::LogStart;
 pub use repair::FaultStatus;

@@ -13,6 +13,8 @@ pub const COMMAND_BYTES_MAX: usize = limits::COMMAND_BYTES_MAX;
 pub const PENDING_REQUESTS_MAX: usize = 64 * 1024;
 /// The most reads that wait for a confirmation.
 pub const PENDING_READS_MAX: usize = 4096;
+/// How long a producer may retry a batch that got no answer.
+pub const RETRIES_END_AFTER: Duration = Duration::from_secs(15 * 60);
 
 /// The settings of one replica. Production uses [`ReplicaOptions::of_node`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,9 +39,6 @@ pub struct ReplicaOptions {
     /// The most producers in the producer table. When it is full, the producer with the oldest last
     /// batch (by index) is removed.
     pub producers_max: usize,
-    /// A producer is forgotten after it has appended nothing for this time. It may take a sixteenth
-    /// longer, and still longer after a restart.
-    pub producer_expiry: Duration,
     /// How many aborts the producer table collects before the leader moves them into the log.
     pub aborts_per_list: usize,
     /// How long a leader waits for an append that carries a new commit index to its followers,
@@ -65,7 +64,6 @@ impl Default for ReplicaOptions {
             uncommitted_bytes_max: limits::UNCOMMITTED_BYTES_MAX,
             pinned_bytes_max: 2 * limits::UNCOMMITTED_BYTES_MAX,
             producers_max: limits::PRODUCERS_PER_PARTITION_MAX,
-            producer_expiry: Duration::from_secs(24 * 3600),
             aborts_per_list: 1024,
             commit_notice_after: Duration::ZERO,
             stuck_disk: Duration::from_secs(10),
@@ -103,7 +101,6 @@ impl ReplicaOptions {
                 "producers_max is out of its range",
             ),
             (self.aborts_per_list >= 1, "aborts_per_list must be at least 1"),
-            (!self.producer_expiry.is_zero(), "producer_expiry must be more than 0"),
         ];
         match rules.into_iter().find(|(holds, _)| !holds) {
             Some((_, broken)) => Err(broken),

@@ -223,9 +223,9 @@ impl ProducerTable {
         self.pushed_out
     }
 
-    /// The first `most` producers whose last batch is at or below `through`, oldest first.
-    pub(crate) fn silent(&self, through: LogIndex, most: usize) -> Vec<Expired> {
-        let old = self.by_age.range(..=through).filter(|(_, id)| self.may_forget(**id)).take(most);
+    /// The producers whose last batch is at or below `through`, oldest first.
+    pub(crate) fn silent(&self, through: LogIndex) -> Vec<Expired> {
+        let old = self.by_age.range(..=through).filter(|(_, id)| self.may_forget(**id));
         old.map(|(last_index, id)| Expired { id: *id, last_index: *last_index }).collect()
     }
 
@@ -348,8 +348,8 @@ impl Producers {
 
     /// The producers that a leader may expire: their last batch is at or below `through`, and none
     /// is in flight.
-    pub(crate) fn silent(&self, through: LogIndex, most: usize) -> Vec<Expired> {
-        let mut silent = self.table.silent(through, most);
+    pub(crate) fn silent(&self, through: LogIndex) -> Vec<Expired> {
+        let mut silent = self.table.silent(through);
         silent.retain(|producer| !self.overlay.contains_key(&producer.id));
         silent.sort_unstable_by_key(|producer| producer.id);
         silent

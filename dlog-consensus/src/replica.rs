@@ -54,7 +54,6 @@ use dlog_core::transaction::AbortIndex;
 use dlog_core::write::{Create, LogPoint, ReplicaState, RestoredReplica};
 use dlog_core::{Frame, LogId, LogIndex, MonotonicTime, Offset, ReplicaId, Term};
 use early::Early;
-use expiry::Expiry;
 use handover::Handover;
 use held::Held;
 use log_start::LogStartMove;
@@ -117,7 +116,8 @@ pub struct Replica {
     dropped: Option<LogPoint>,
     driver: Driver,
     producers: Producers,
-    expiry: Expiry,
+    /// See [`Input::RetriesEnded`].
+    retries_ended: LogIndex,
     /// Snapshots that are being sent.
     sending: Sending,
     /// The state machine's state that is being sent to peers.
@@ -204,7 +204,7 @@ impl Replica {
             log: restored.state.log,
             replica: restored.state.replica,
             peers: Peers::new(options.election_ticks, options.heartbeat_ticks),
-            expiry: Expiry::new(options.producer_expiry),
+            retries_ended: LogIndex::ZERO,
             options,
             membership,
             membership_index,
@@ -294,6 +294,8 @@ impl Replica {
             Input::Repaired { fault, result } => self.on_repaired(&fault, result),
             Input::ReadIndex { request } => self.on_read_index(request, out),
             Input::MoveLogStart { request, to } => self.move_log_start(now, request, to, out),
+            Input::RetriesEnded { through } => self.retries_ended = through,
+            Input::ExpireProducers { through } => self.expire_producers(now, through, out),
             Input::CountBytes(counts) => self.counts_bytes = counts,
             Input::Measured { span, result } => self.on_measured(span, result),
             Input::LocalStart { start } => self.on_local_start(start, out),
@@ -375,7 +377,6 @@ impl Replica {
         } else if let Some(to) = self.roomier() {
             self.begin_handover(Some(to));
         }
-        self.expire_producers(now, out);
         self.expire_recent_keys(now);
         if !self.stream.goes_on(self.ticks) {
             self.driver.note_commit(out);

@@ -14,6 +14,7 @@ pub mod listen_on;
 pub mod names;
 pub mod oidc;
 pub mod random;
+pub(crate) mod timers;
 pub mod trash;
 pub mod user_rules;
 pub mod version;

@@ -31,6 +31,7 @@ pub mod snapshots;
 pub mod tier_check;
 pub mod tier_watch;
 pub mod tiering;
+pub mod timers;
 pub mod transactions;
 pub mod unread;
 pub mod upgrade;

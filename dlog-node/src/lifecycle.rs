@@ -18,7 +18,7 @@ use crate::cluster::readiness::{Readiness, Running};
 use crate::cluster::reconciler::Reconciler;
 use crate::cluster::{
     ages, auth_rules, clocks, compare, confirmations, indexing, joining, lag, leaders, leadership, links, planner,
-    registration, removed_files, sampling, tier_watch, tiering, transactions, upgrade, voters,
+    registration, removed_files, sampling, tier_watch, tiering, timers, transactions, upgrade, voters,
 };
 use crate::peer::address_book::AddressBook;
 use crate::peer::arrivals::Arrivals;
@@ -64,6 +64,7 @@ pub struct Node {
     cleaner: CleanerThread,
     outboxes: Arc<Outboxes>,
     hello: Arc<HelloCheck>,
+    disk: OsDisk,
     _lock: Vec<DirectoryLock>,
 }
 
@@ -172,7 +173,8 @@ impl Starting {
             Reconciler { context: Arc::clone(&context), local, book, meet, outboxes: Arc::clone(&outboxes) };
         let mut tasks = vec![
             introduced,
-            tokio::spawn(removed_files::keep_looking(Arc::clone(&context), disk)),
+            tokio::spawn(removed_files::keep_looking(Arc::clone(&context), disk.clone())),
+            tokio::spawn(timers::keep(Arc::clone(&context), disk.clone())),
             tokio::spawn(reconciler.run(catalogue)),
             tokio::spawn(confirmations::propose(Arc::clone(&context), confirmed)),
             tokio::spawn(Arc::clone(&hello).save_reports_periodically()),
@@ -182,7 +184,7 @@ impl Starting {
         tasks.extend(background_tasks(&context));
         readiness.set_running(Running { context: Arc::clone(&context), outboxes: Arc::clone(&outboxes) });
         let cleaner = CleanerThread::spawn(&context)?;
-        Ok(Node { context, registered, tasks, threads, cleaner, outboxes, hello, _lock: lock })
+        Ok(Node { context, registered, tasks, threads, cleaner, outboxes, hello, disk, _lock: lock })
     }
 }
 
@@ -234,12 +236,14 @@ impl Node {
         close_listeners.await;
         self.context.replicas.tier.remote().inspect(|remote| remote.stop());
         self.outboxes.close();
-        let (threads, cleaner, hello, tables) = (self.threads, self.cleaner, self.hello, self.context.tables.clone());
+        let (threads, cleaner, hello, context) = (self.threads, self.cleaner, self.hello, Arc::clone(&self.context));
         tokio::task::spawn_blocking(move || {
             cleaner.stop();
-            tables.set(None);
+            context.tables.set(None);
             hello.save_reports();
-            threads.stop()
+            let stopped = threads.stop();
+            timers::finish(&context, &self.disk);
+            stopped
         })
         .await??;
         self.context.grouped_log.flush();

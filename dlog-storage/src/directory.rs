@@ -4,3 +4,4 @@ pub mod boots;
 pub mod directory_lock;
 pub mod identity;
 pub mod obelisk;
+pub mod timers;

@@ -21,6 +21,7 @@ pub mod space;
 pub mod state_store;
 #[cfg(test)]
 mod testing;
+pub mod timeline;
 
 pub use checkpoint::{Tombstone, TombstoneKind};
 pub use directory::directory_lock::DirectoryLock;

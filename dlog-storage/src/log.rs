@@ -6,6 +6,7 @@ pub(crate) mod clean_part;
 pub(crate) mod faults;
 pub mod index;
 pub mod log_state;
+pub mod offset_times;
 pub(crate) mod quarantine;
 pub mod reader;
 pub mod retention;

@@ -13,7 +13,6 @@ use crate::format::Origin;
 use crate::object::{Object, ObjectName};
 use crate::store::{Store, StoreError, keys};
 use checking::Checked;
-use deleting::KnownStarts;
 use dlog_core::compaction::CompactionState;
 use dlog_core::limits::MIB;
 use dlog_core::tier::{Entry, TierState};
@@ -22,7 +21,6 @@ use dlog_core::{LogIndex, MonotonicTime, Offset, Term, TimestampMs};
 use dlog_storage::log::reader::LocalSegment;
 use dlog_storage::log::retention::RetentionLimits;
 use dlog_storage::{Ages, Disk, LogReader, StorageError};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 pub use uploading::waiting_segments;
@@ -105,22 +103,17 @@ pub struct Keeper {
     /// When the whole folder was last listed, and in which term.
     listed: Option<(MonotonicTime, Term)>,
     gaps: Vec<Gap>,
-    starts: KnownStarts,
     checked: Checked,
     /// An upload whose put or read-back has failed, and its term. No other follows until it is settled.
     unconfirmed: Option<(Object, Term)>,
-    /// The generation of the active segment, and since when it is known.
-    active: Option<(u64, MonotonicTime)>,
-    /// The ends of objects whose arrival is unknown, and since when each is known.
-    undated: BTreeMap<Offset, MonotonicTime>,
 }
 
 impl Keeper {
     /// The seed must differ between all keepers, since it gives the nonces of names.
     pub fn new(seed: u64) -> Keeper {
-        let (listing, listed, gaps, starts, checked, unconfirmed, active, undated) = Default::default();
+        let (listing, listed, gaps, checked, unconfirmed) = Default::default();
         let random = fastrand::Rng::with_seed(seed);
-        Keeper { random, listing, listed, gaps, starts, checked, unconfirmed, active, undated }
+        Keeper { random, listing, listed, gaps, checked, unconfirmed }
     }
 
     /// The gaps of the chain, as of the last round that could use the store.

@@ -216,7 +216,7 @@ impl Replica {
         let acks = if header.is_transactional() && acks == Acks::Leader { Acks::Quorum } else { acks };
         let term = self.term();
         let below_bound = self.check_bound(step.bound.or_newer(proposal.bound), step.frame_bytes());
-        let original = self.find_original(now, &header, any_first_sequence, &below_bound)?;
+        let original = self.find_original(&header, any_first_sequence, &below_bound)?;
         if let Some(guard) =
             proposal.guard.filter(|_| original.is_none() || mutants::is(Mutant::ConditionBeforeDuplicate))
             && let Some(look_to) = self.check_guard(now, guard, step.next_offset)?
@@ -315,7 +315,6 @@ impl Replica {
     /// since clients take a gap for a fault.
     fn find_original(
         &self,
-        now: MonotonicTime,
         header: &BatchHeader,
         any_first_sequence: bool,
         below_bound: &Result<(), ErrorDetail>,
@@ -329,7 +328,7 @@ impl Replica {
         match self.producers.decide(sequence, header.record_count) {
             Ok(Decision::Append) => Ok(None),
             Ok(Decision::Duplicate(original)) => Ok(Some(original)),
-            Err(SequenceError::Unknown { .. }) if any_first_sequence && self.knows_who_retries(now) => Ok(None),
+            Err(SequenceError::Unknown { .. }) if any_first_sequence && self.knows_who_retries() => Ok(None),
             Err(error) if error.follows_gap() => below_bound.clone().and(Err(sequence_error(sequence, error))),
             Err(error) => Err(sequence_error(sequence, error)),
         }

@@ -28,7 +28,7 @@ impl Replica {
         guard: Guard,
         log_end: Offset,
     ) -> Result<Option<Offset>, ErrorDetail> {
-        if guard.is_retry && !self.knows_who_retries(now) {
+        if guard.is_retry && !self.knows_who_retries() {
             let text = "an earlier attempt got no answer, and the partition has too many producers to remember it";
             return Err(ErrorDetail::unknown(ErrorCode::UnsafeRefused, Stage::Admission, text));
         }

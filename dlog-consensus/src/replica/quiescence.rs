@@ -6,8 +6,8 @@
 //! Heartbeats without news, and the answers to them, are handled without a whole step: with two
 //! thousand partitions there are tens of thousands of them a second.
 //!
-//! Everything still happens at the same tick as without quiescence, except that producers are
-//! forgotten some seconds later.
+//! Everything still happens at the same tick as without quiescence, except that the keys of
+//! conditional writes are forgotten some seconds later.
 
 use super::Replica;
 use crate::host::HostOutputs;
@@ -16,7 +16,7 @@ use crate::output::Output;
 use dlog_core::{LogId, LogIndex, ReplicaId, SpaceLevel, Term};
 
 /// Ticks after which even an idle leader takes a whole step, because only a whole step forgets
-/// silent producers. With ticks of 50 ms they are forgotten at most 10 s late.
+/// recent keys. With ticks of 50 ms they are forgotten at most 10 s late.
 const WHOLE_STEP_TICKS: u64 = 200;
 
 /// The data from which an idle follower answers its leader. The host keeps a copy, so that it

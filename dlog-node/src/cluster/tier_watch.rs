@@ -11,17 +11,20 @@ use claim::{Claim, Event};
 use dlog_core::{LogId, NodeId};
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::DeletedObjects;
+use dlog_storage::directory::timers::Wait;
 use dlog_tier::{Object, StoreError, keys};
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::time::{sleep, timeout};
 
 const VERIFY_EVERY: Duration = Duration::from_secs(5);
-const CLAIMS_PER_DELAY: u32 = 6;
+/// A copy has this node's timers too. So each start waits this long for the other to show itself.
+const CLAIM_WAIT_MAX: Duration = Duration::from_secs(600);
+const CLAIMS_PER_WAIT: u32 = 6;
 /// A folder is noticed by one pass and emptied by a later one, so it goes within two delays.
 const PASSES_PER_DELAY: u32 = 2;
-const PASS_EVERY_MAX: Duration = Duration::from_secs(3600);
+const PASS_EVERY_MAX: Duration = Duration::from_secs(600);
 /// The pauses between two comparisons of the nodes' stores: at first, while a node fails, and if all pass.
 const COMPARE_SOON: Duration = Duration::from_secs(1);
 const COMPARE_AGAIN: Duration = Duration::from_secs(30);
@@ -88,12 +91,16 @@ impl Watch<'_> {
     }
 
     async fn look_for_copies(&self) {
-        let mut claim = Claim::new(self.delay);
-        let interval = self.delay / CLAIMS_PER_DELAY;
+        let (timers, wait) = (&self.context.replicas.timers, self.delay.min(CLAIM_WAIT_MAX));
+        let (mut claim, interval) = (Claim::new(wait), wait / CLAIMS_PER_WAIT);
         loop {
             let event = self.read_or_write(claim.must_write()).await.unwrap_or(Event::Failed);
             claim.note(event, Instant::now());
-            self.remote.set_sharing(claim.is_shared, claim.may_delete);
+            if matches!(event, Event::ReadOther | Event::ReadNothing) {
+                timers.cancel(|wait| wait == Wait::StoreUnshared);
+            }
+            let is_alone = timers.waited(Wait::StoreUnshared, self.context.clock.now()) >= self.delay;
+            self.remote.set_sharing(claim.is_shared, claim.may_delete && is_alone);
             if matches!(event, Event::ReadOther) && self.warns("the store is shared") {
                 tracing::warn!("a copy of this node uses the same store; no object is deleted until it has stopped");
             }
@@ -152,30 +159,28 @@ impl Watch<'_> {
         }
     }
 
-    /// The leader of group 0 empties the folders of deleted topics.
+    /// The leader of group 0 empties the folders of deleted topics. All nodes time them, for a new leader.
     async fn clean_up(&self) {
-        let mut noticed = BTreeMap::new();
         loop {
-            if leads_here(self.context) {
-                // A failure shows in `trouble`, and the next pass tries again.
-                let _ = self.pass(&mut noticed).await;
-            }
+            // A failure shows in `trouble`, and the next pass tries again.
+            let _ = self.pass().await;
             sleep((self.delay / PASSES_PER_DELAY).min(PASS_EVERY_MAX)).await;
         }
     }
 
-    /// `noticed` has the deleted logs that still have a folder, and since when this node knows that.
-    async fn pass(&self, noticed: &mut BTreeMap<LogId, Instant>) -> Result<(), StoreError> {
+    async fn pass(&self) -> Result<(), StoreError> {
         self.remote.usable().await?;
         let folders = self.remote.folders(keys::LOGS).await?;
-        let (catalogue, now) = (self.context.catalogue(), Instant::now());
-        let logs = folders.iter().filter_map(|name| name.parse().ok().map(LogId));
-        let deleted = logs.filter(|log| catalogue.deleted_objects(*log).is_some());
-        *noticed = deleted.map(|log| (log, noticed.get(&log).copied().unwrap_or(now))).collect();
-        for (log, since) in noticed.iter() {
-            if let Some(which) = catalogue.deleted_objects(*log).filter(|_| now - *since >= self.delay) {
+        let (catalogue, timers) = (self.context.catalogue(), &self.context.replicas.timers);
+        let logs = BTreeSet::from_iter(folders.iter().filter_map(|name| name.parse().ok().map(LogId)));
+        timers.cancel(|wait| matches!(wait, Wait::LogDeleted(log) if !logs.contains(&LogId(log))));
+        for log in logs {
+            let Some(which) = catalogue.deleted_objects(log) else { continue };
+            if timers.waited(Wait::LogDeleted(log.0), self.context.clock.now()) >= self.delay
+                && leads_here(self.context)
+            {
                 // A folder that fails doesn't keep the others.
-                let _ = self.empty(*log, which).await;
+                let _ = self.empty(log, which).await;
             }
         }
         Ok(())

@@ -29,6 +29,7 @@ use dlog_replication::reconcile::LocalReplica;
 use dlog_replication::{Catalogue, LocalReplicas};
 use dlog_shard::CommitterMessage;
 use dlog_storage::directory::identity::save_spare;
+use dlog_storage::directory::timers;
 use dlog_storage::log::retention::RetentionLimits;
 use dlog_storage::space::space_keeper::with_room;
 use dlog_storage::state_store::rocks::StateDatabase;
@@ -137,8 +138,7 @@ pub fn start(
     let (machine, catalogue, applied) = CatalogueMachine::new(store, group_zero_inbox, disk_senders.clone())?;
     check_catalogue(config, &catalogue.borrow())?;
     crate::base::journal_dir::settle(config, identity, disk, catalogue.borrow().level())?;
-    let replicas =
-        Arc::new(Replicas::new(Names::new(catalogue.clone()), Tier::start(config, identity.cluster, metrics)?));
+    let replicas = open_replicas(config, identity, disk, Names::new(catalogue.clone()), metrics)?;
     let (catalogue_sender, catalogue_queue) = mpsc::channel();
     let (coordinators_sender, coordinators_queue) = mpsc::channel();
     let apply = ApplySenders { catalogue: catalogue_sender, coordinators: coordinators_sender };
@@ -185,6 +185,22 @@ pub fn start(
     }
     let threads = EngineThreads { shards, synced, apply, apply_handles, scrub, trash };
     Ok(Engine { clock_agreement, replicas, outboxes, catalogue, applied, coordinators, confirmed, local, threads })
+}
+
+/// The registry of replicas, which is still empty, with the timers of the last run.
+fn open_replicas(
+    config: &NodeConfig,
+    identity: &Identity,
+    disk: &OsDisk,
+    names: Names,
+    metrics: &Arc<Metrics>,
+) -> anyhow::Result<Arc<Replicas>> {
+    let replicas = Replicas::new(names, Tier::start(config, identity.cluster, metrics)?);
+    match timers::load(disk, identity.cluster) {
+        Ok(loaded) => *replicas.timers.lock() = loaded,
+        Err(error) => tracing::warn!(%error, "the timers can't be read, so retention may be late by one period"),
+    }
+    Ok(Arc::new(replicas))
 }
 
 fn open_state(config: &NodeConfig, identity: &Identity, disk: &OsDisk) -> anyhow::Result<StateDatabase> {

@@ -25,6 +25,10 @@ pub type ReplyResult = Result<Reply, ErrorDetail>;
 
 /// A message to the replicator.
 pub enum ShardMessage {
+    /// See [`dlog_consensus::Input::RetriesEnded`].
+    RetriesEnded { replica: ReplicaId, through: LogIndex },
+    /// See [`dlog_consensus::Input::ExpireProducers`].
+    ExpireProducers { replica: ReplicaId, through: LogIndex },
     /// A follower has got its first reader.
     HasReaders { replica: ReplicaId },
     /// See [`Inbox::await_segments`].

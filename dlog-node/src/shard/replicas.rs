@@ -7,6 +7,7 @@ pub mod tiered;
 mod transactions;
 
 use crate::base::names::Names;
+use crate::base::timers::NodeTimers;
 use crate::shard::errands::Errands;
 use crate::shard::inbox::{Inbox, ShardMessage};
 use crate::shard::repair::RepairMessage;
@@ -195,6 +196,7 @@ pub struct Replicas {
     /// What another program has removed from the data directory lately.
     pub(crate) files_removed: Mutex<Option<NodeTrouble>>,
     pub(crate) state_damaged: Mutex<Option<NodeTrouble>>,
+    pub(crate) timers: NodeTimers,
     pub(crate) errands: Errands,
     pub(crate) tier: Arc<Tier>,
 }

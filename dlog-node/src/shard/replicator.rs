@@ -230,8 +230,7 @@ impl ReplicatorShell {
             ShardMessage::Blocked { node } => self.replicator.blocked(now, node),
             ShardMessage::Ended { node } => self.replicator.ended(now, node),
             ShardMessage::Start(start) => self.start(start),
-            // The size of batches is checked at admission, so the replica doesn't need the new
-            // limit.
+            // The size of batches is checked at admission, so the replica doesn't need the new limit.
             ShardMessage::Settings { replica, segment_bytes, retention, has_bound } => {
                 self.port.command(SegmentCommand::SegmentBytes(replica, segment_bytes));
                 self.set_limits(replica, retention, has_bound);
@@ -246,6 +245,10 @@ impl ReplicatorShell {
                 self.replicator.take_producers(now, &mut |output| self.port.carry_out(output));
             }
             ShardMessage::HandOver { reply } => _ = reply.send(self.replicator.hand_over(now)),
+            ShardMessage::RetriesEnded { replica, through } => self.step(replica, Input::RetriesEnded { through }),
+            ShardMessage::ExpireProducers { replica, through } => {
+                self.step(replica, Input::ExpireProducers { through })
+            }
             ShardMessage::HasReaders { replica } => self.step(replica, Input::HasReaders),
             ShardMessage::SegmentsAwaited => drop(self.port.channels.disk.send(CommitterMessage::Awaited)),
             ShardMessage::Stop => self.stopping = true,

@@ -27,8 +27,6 @@ pub const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Default)]
 struct Watched {
     limits: RetentionLimits,
-    /// The active segment, and since when it has been the active one here.
-    active: Option<(u64, MonotonicTime)>,
     /// The pending answer to the last request to move the log start.
     asked: Option<oneshot::Receiver<ReplyResult>>,
 }
@@ -101,12 +99,7 @@ impl Retention {
             return RetentionPlan::default();
         }
         watched.asked = None;
-        let generation = segments.last().filter(|segment| !segment.ended).map(|segment| segment.generation);
-        watched.active = generation.map(|generation| match watched.active {
-            Some((known, since)) if known == generation => (known, since),
-            _ => (generation, now),
-        });
-        let active_ms = watched.active.map_or(0, |(_, since)| milliseconds(now) - milliseconds(since));
+        let active_ms = ages.seen.age_of_first(segments.last(), now);
         let limits =
             RetentionLimits { bytes: watched.limits.bytes.filter(|_| self.as_of >= bound_as_of), ..watched.limits };
         let segments = Vec::from_iter(segments.iter().map(|segment| ages.dated(*segment, now, self.wall)));
@@ -132,10 +125,6 @@ impl Retention {
             watched.asked = Some(answer);
         }
     }
-}
-
-fn milliseconds(at: MonotonicTime) -> u64 {
-    at.0 / 1_000_000
 }
 
 #[cfg(test)]

@@ -130,16 +130,15 @@ fn a_clock_that_the_others_do_not_have_decides_nothing() {
 fn a_slow_topic_ends_its_active_segment_after_its_age() {
     let mut retention = Retention::default();
     retention.set(id(1), limits(None, Some(60_000)));
+    let mut ages = Ages::default();
+    ages.seen.arrivals.note_last(at(10), 21, 1);
     for seconds in (10..100).step_by(10) {
         pass(&mut retention, seconds);
         // Records keep coming.
-        let plan = retention.plan(id(1), at(seconds), ALL, NO_BOUND, (&segments(wall(seconds)), &Ages::default()));
+        let plan = retention.plan(id(1), at(seconds), ALL, NO_BOUND, (&segments(wall(seconds)), &ages));
         assert_eq!(plan.end_segment, seconds >= 70, "at {seconds}");
     }
     let mut next = segments(wall(100));
-    next[2].generation = 9;
-    assert!(
-        !retention.plan(id(1), at(100), ALL, NO_BOUND, (&next, &Ages::default())).end_segment,
-        "another segment is active"
-    );
+    next[2].start = Offset(25);
+    assert!(!retention.plan(id(1), at(100), ALL, NO_BOUND, (&next, &ages)).end_segment, "another segment is active");
 }

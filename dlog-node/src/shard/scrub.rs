@@ -13,6 +13,10 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
+/// A log's id, and the first index of one of its segments.
+type Place = (u64, u64);
+const START: Place = (0, 0);
+
 pub struct Scrub {
     replicas: Arc<Replicas>,
     metrics: Arc<Metrics>,
@@ -28,28 +32,46 @@ impl Scrub {
         Scrub { replicas, metrics, stop, shards, every }
     }
 
-    /// Runs until the node stops.
+    /// Runs until the node stops. A pass may take weeks, so it first completes that of the last run.
     pub fn run(self) {
+        let unfinished = self.replicas.timers.lock().scrub;
+        if unfinished != START && !self.pass_from(unfinished) {
+            return;
+        }
         loop {
             let began = Instant::now();
-            for handle in self.replicas.all() {
-                if !self.pass(&handle) {
-                    return;
-                }
-            }
-            self.metrics.scrub_passes.add(1);
-            if self.stopped(self.every.saturating_sub(began.elapsed())) {
+            if !self.pass_from(START) || self.stopped(self.every.saturating_sub(began.elapsed())) {
                 return;
             }
         }
     }
 
+    /// Returns `false` if the node stops.
+    fn pass_from(&self, from: Place) -> bool {
+        if !self.replicas.all().iter().all(|handle| self.pass(handle, from)) {
+            return false;
+        }
+        self.note_place(START);
+        self.metrics.scrub_passes.add(1);
+        true
+    }
+
+    fn note_place(&self, place: Place) {
+        self.replicas.timers.lock().scrub = place;
+        self.replicas.timers.note_change();
+    }
+
     /// One replica's segments; `false` if the node stops.
-    fn pass(&self, handle: &ReplicaHandle) -> bool {
+    fn pass(&self, handle: &ReplicaHandle, from: Place) -> bool {
         let Some(reader) = handle.reader() else { return !self.stopped(Duration::ZERO) };
         let clock = Clock::start();
         let mut pacer = Pacer::new(clock.now());
         for segment in reader.segment_names() {
+            let place = (handle.log.0, segment.first_index.0);
+            if place < from {
+                continue;
+            }
+            self.note_place(place);
             let mut goes_on = true;
             let faults = reader.faults_in(segment, &mut |bytes| {
                 self.metrics.scrub_bytes.add(bytes);

@@ -91,10 +91,6 @@ pub struct Cleaner<D: Disk> {
     passes: u64,
     unanswered: usize,
     retry_at: Option<MonotonicTime>,
-    /// The generation of the active segment, and since when it has records.
-    active_since: Option<(u64, MonotonicTime)>,
-    /// The end of the clean part, and since when there are records after it.
-    dirty_since: Option<(Offset, MonotonicTime)>,
     dirty_bytes_min: u64,
     /// The space that the last pass lacked, and when.
     lacked: Option<(u64, MonotonicTime)>,
@@ -117,8 +113,6 @@ impl<D: Disk> Cleaner<D> {
             passes: 0,
             unanswered: 0,
             retry_at: None,
-            active_since: None,
-            dirty_since: None,
             dirty_bytes_min: 0,
             lacked: None,
             obstacle: None,
@@ -294,10 +288,9 @@ impl<D: Disk> Cleaner<D> {
             dirty_ms: 0,
             dirty_bytes_min,
         };
-        let active = log.dirty().last().filter(|last| !last.ended).map(|last| last.generation);
-        log.active_ms = age(&mut self.active_since, active, leader.now);
-        let dirty_after = log.dirty().next().map(|_| state.to());
-        log.dirty_ms = age(&mut self.dirty_since, dirty_after, leader.now);
+        log.active_ms = leader.ages.seen.age_of_first(log.dirty().last(), leader.now);
+        let first = log.dirty().next();
+        log.dirty_ms = leader.ages.seen.age_of_first(first, leader.now);
         self.log_bytes = log.clean_bytes() + log.dirty_bytes();
 
         let plan = plan(&log, &self.settings, leader, Occasion { requested: self.requested, rolled });
@@ -407,12 +400,4 @@ impl<D: Disk> Stage<D> {
             | Stage::Finishing(job, ..) => Some(job),
         }
     }
-}
-
-/// For how many milliseconds `value` has been the same; 0 without one.
-fn age<T: PartialEq>(seen: &mut Option<(T, MonotonicTime)>, value: Option<T>, now: MonotonicTime) -> u64 {
-    if seen.as_ref().map(|(known, _)| known) != value.as_ref() {
-        *seen = value.map(|value| (value, now));
-    }
-    seen.as_ref().map_or(0, |(_, since)| now.since(*since).as_millis() as u64)
 }

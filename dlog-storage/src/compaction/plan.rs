@@ -23,9 +23,9 @@ pub(super) struct LogFacts<'a> {
     pub clean: Option<&'a CleanPart>,
     /// The segments after the clean part, each with the index of its first frame.
     pub segments: &'a [(LogIndex, SegmentFacts)],
-    /// How long this leader has seen records in the active segment.
+    /// How long this replica has had records in the active segment.
     pub active_ms: u64,
-    /// How long this leader has seen records after the present clean part.
+    /// How long this replica has had records after the present clean part.
     pub dirty_ms: u64,
     /// Below this many dirty bytes the ratio doesn't count, because a pass has found little to
     /// remove.

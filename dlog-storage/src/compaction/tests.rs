@@ -59,6 +59,7 @@ struct Bench {
     is_clock_trusted: bool,
     lagging: Option<LogIndex>,
     all_in_sync: bool,
+    seen: crate::log::offset_times::OffsetTimes,
     room: u64,
     copied_bytes: usize,
     aborts: AbortIndex,
@@ -99,6 +100,7 @@ impl Bench {
             is_clock_trusted: true,
             lagging: None,
             all_in_sync: true,
+            seen: Default::default(),
             room: u64::MAX,
             copied_bytes: 0,
             aborts: AbortIndex::default(),
@@ -152,11 +154,14 @@ impl Bench {
     fn step(&mut self, refuses: bool) -> Step {
         let (last, wall) = (self.log.last(), TimestampMs(self.ms as i64));
         let segments = Vec::from_iter(self.log.reader().dirty_segments().into_iter().map(|(_, segment)| segment));
+        let mut ages = crate::Ages::of_one(&segments, self.now(), wall);
+        self.seen.note_segments(self.now(), &self.log.reader(), last.next_offset);
+        ages.seen = self.seen.clone();
         let leader = Leader {
             aborts: Arc::new(self.aborts.clone()),
             now: self.now(),
             wall: self.is_clock_trusted.then_some(wall),
-            ages: Arc::new(crate::Ages::of_one(&segments, self.now(), wall)),
+            ages: Arc::new(ages),
             term: self.maker.term,
             commit: last.index,
             bound: self.open.values().copied().min().unwrap_or(last.next_offset),

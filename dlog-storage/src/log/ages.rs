@@ -6,6 +6,7 @@
 //! majority has reached counts. It then grows with the monotonic clock. Opinions are ages and not
 //! times, so a constant difference between two clocks has no effect.
 
+use crate::log::offset_times::OffsetTimes;
 use crate::log::retention::SegmentFacts;
 use crate::log::writer::times::TIME_UNKNOWN;
 use dlog_core::mutants::{self, Mutant};
@@ -22,6 +23,8 @@ pub struct Ages {
     majority: usize,
     /// The least age of all records before an offset, in milliseconds, and when it was that.
     confirmed: BTreeMap<Offset, (u64, MonotonicTime)>,
+    /// What this replica has seen itself, also before a restart.
+    pub seen: OffsetTimes,
 }
 
 /// The least age of the committed records before `end`, by one replica's segments and wall clock.
@@ -41,7 +44,7 @@ impl Ages {
     pub fn of_one(segments: &[SegmentFacts], now: MonotonicTime, wall: TimestampMs) -> Ages {
         let with_records = segments.iter().filter(|segment| segment.start < segment.end);
         let confirmed = with_records.map(|segment| (segment.end, (age_of(segment, wall), now))).collect();
-        Ages { majority: 1, confirmed }
+        Ages { majority: 1, confirmed, seen: OffsetTimes::default() }
     }
 
     /// The ends of segments to ask the replicas about. `bound` is the end of the committed records.
@@ -80,7 +83,8 @@ impl Ages {
     /// The segment with a time that deletion may rely on. Without a confirmed age it counts as new.
     /// `wall` is `None` if the wall clock can't be trusted.
     pub fn dated(&self, segment: SegmentFacts, now: MonotonicTime, wall: Option<TimestampMs>) -> SegmentFacts {
-        let age = self.age(segment.end, now).unwrap_or(0);
+        // Other replicas may have the last records in a later segment, which gets younger with each write.
+        let age = self.age(segment.end, now).map_or(0, |age| age.max(self.seen.age_before(segment.end, now)));
         let written = wall.map_or(TIME_UNKNOWN, |wall| TimestampMs(wall.0.saturating_sub_unsigned(age)));
         SegmentFacts { written, ..segment }
     }

@@ -11,7 +11,7 @@
 //!   arrival, or in a wrong unit. If the arrival time is *in the future* (the clock is wrong), the
 //!   segment and all later ones stay until that time. They can still be removed by size.
 //! - Idle and slow topics expire too: an active segment is ended when the configured age has passed
-//!   since its last write, or since it became active (by the monotonic clock). So a record is kept
+//!   since its last write, or since its first record arrived. So a record is kept
 //!   for at most about twice the configured age. `segment.ms` ends it earlier, but not before 1 % of
 //!   that age.
 //! - Each pass removes at most [`TIME_BYTES_PER_PASS`] and a quarter of a log by age, and at most
@@ -72,8 +72,7 @@ pub struct LogFacts<'a> {
     pub high_watermark: Offset,
     /// The segments, from old to new.
     pub segments: &'a [SegmentFacts],
-    /// Milliseconds (of the monotonic clock) since the last segment became the active one, as far
-    /// as known.
+    /// Milliseconds since the last segment got its first record, as far as known.
     pub active_ms: u64,
 }
 

@@ -3,36 +3,19 @@
 
 use super::{Failure, Work};
 use crate::store::Store;
-use dlog_core::{MonotonicTime, Offset};
+use dlog_core::Offset;
 use dlog_storage::Disk;
-use std::collections::VecDeque;
-use std::time::Duration;
 
 /// The most deletions in a round, so that uploads get their turn.
 const ROUND_DELETIONS: usize = 64;
-/// A log start is noted at most so often in a delay.
-const NOTES_PER_DELAY: u32 = 4;
-
-/// Committed log starts, each with the time since which this node has known it.
-#[derive(Debug, Default)]
-pub(super) struct KnownStarts(VecDeque<(MonotonicTime, Offset)>);
-
-impl KnownStarts {
-    /// Notes the present log start, and returns the greatest that has been known for a delay.
-    fn settled(&mut self, now: MonotonicTime, log_start: Offset, delay: Duration) -> Option<Offset> {
-        if self.0.back().is_none_or(|(at, known)| *known < log_start && now.since(*at) >= delay / NOTES_PER_DELAY) {
-            self.0.push_back((now, log_start));
-        }
-        let settled = self.0.iter().rposition(|(at, _)| now.since(*at) >= delay)?;
-        self.0.drain(..settled);
-        Some(self.0[0].1)
-    }
-}
 
 impl<S: Store, D: Disk> Work<'_, S, D> {
     pub(super) fn delete_expired(&mut self) -> Result<(), Failure> {
-        let settled = self.keeper.starts.settled(self.leader.now, self.leader.log_start, self.settings.delete_delay);
-        let Some(log_start) = settled.filter(|_| self.leader.may_delete) else { return Ok(()) };
+        if !self.leader.may_delete {
+            return Ok(());
+        }
+        let settled = self.leader.ages.seen.log_starts.before(self.settings.delete_delay, self.leader.now);
+        let log_start = Offset(settled).min(self.leader.log_start);
         for _ in 0..ROUND_DELETIONS {
             let oldest = self.keeper.listing.oldest().filter(|object| object.offsets().end <= log_start);
             let Some(&object) = oldest else { return Ok(()) };

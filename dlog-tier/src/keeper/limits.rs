@@ -45,7 +45,7 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
             log_start: self.state.floor.next_offset.max(self.leader.log_start),
             high_watermark: end.next_offset,
             segments: &segments,
-            active_ms: self.active_ms(),
+            active_ms: self.leader.ages.seen.age_of_first(segments.last(), self.leader.now),
         };
         let plan = plan(&local, self.settings.local, self.leader.wall);
         // Retention ends a segment only for its own sake, and so may wait much longer than `segment.ms`.
@@ -60,13 +60,6 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
     /// The end of the last committed segment. Only a mutant needs it.
     fn committed_end(&self) -> Option<Point> {
         self.segments.iter().map(|segment| segment.last.into()).rfind(|last: &Point| last.index <= self.leader.commit)
-    }
-
-    fn active_ms(&mut self) -> u64 {
-        let (now, active) = (self.leader.now, &mut self.keeper.active);
-        let generation = self.segments.last().filter(|last| !last.facts.ended).map(|last| last.facts.generation);
-        *active = generation.map(|generation| active.filter(|(of, _)| *of == generation).unwrap_or((generation, now)));
-        active.map_or(0, |(_, since)| now.since(since).as_millis() as u64)
     }
 
     /// Plans the log start from the chain and the later segments. The shard plans on the segments
@@ -92,14 +85,14 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
     }
 
     /// Dates the objects that were uploaded without a trusted clock. Their records had arrived by
-    /// the time of any later part, and by the time that this keeper first saw them.
-    fn date_unknown(&mut self, parts: &mut [SegmentFacts]) {
+    /// the time of any later part, and by the time that this replica first saw them.
+    fn date_unknown(&self, parts: &mut [SegmentFacts]) {
         let (now, Some(wall)) = (self.leader.now, self.leader.wall) else { return };
-        let (seen, mut later) = (std::mem::take(&mut self.keeper.undated), wall);
+        let mut later = wall;
         for part in parts.iter_mut().rev().filter(|part| part.start < part.end) {
             if part.written.0 <= 0 || part.written > wall {
-                let since = *self.keeper.undated.entry(part.end).or_insert(*seen.get(&part.end).unwrap_or(&now));
-                part.written = later.min(TimestampMs(wall.0 - now.since(since).as_millis() as i64));
+                let age = self.leader.ages.seen.age_before(part.end, now);
+                part.written = later.min(TimestampMs(wall.0.saturating_sub_unsigned(age)));
             }
             later = part.written;
         }

@@ -65,6 +65,7 @@ struct Bench {
     open_from: Option<Offset>,
     may_delete: bool,
     may_drop: bool,
+    ages: Ages,
 }
 
 impl Bench {
@@ -96,6 +97,7 @@ impl Bench {
             open_from,
             may_delete: true,
             may_drop: true,
+            ages: Ages::default(),
         };
         let frames: Vec<Frame> = (0..records).map(|time| bench.frames.record(time, 300)).collect();
         frames.chunks(1).for_each(|frame| bench.log.append(frame).expect("appended"));
@@ -106,10 +108,12 @@ impl Bench {
     fn settle(&mut self) -> Option<Failure> {
         loop {
             let (reader, aborts) = (self.log.reader(), AbortIndex::default());
+            self.ages.seen.note_segments(self.now, &reader, reader.log_end());
+            self.ages.seen.note_log_start(self.now, reader.log_start(), self.settings.delete_delay);
             let leader = Leader {
                 now: self.now,
                 wall: self.wall,
-                ages: &Ages::default(),
+                ages: &self.ages,
                 term: TERM,
                 commit: reader.last().index,
                 log_start: reader.log_start(),
@@ -289,7 +293,7 @@ fn a_recent_read_back_is_not_repeated() {
 
 #[test]
 fn nothing_is_dropped_while_objects_can_not_be_read() {
-    let mut bench = Bench { keeper: Keeper::new(2), may_drop: true, ..Bench::uploaded() };
+    let mut bench = Bench { keeper: Keeper::new(2), may_drop: true, ages: Ages::default(), ..Bench::uploaded() };
     bench.store.read_error.replace(Some(StoreError::Busy("503".to_owned())));
     let objects = bench.store.objects.borrow().len();
     assert!(bench.settle().is_some());

@@ -31,7 +31,10 @@ pub const KINDS: [(&str, &[&str]); 21] = [
     ("boots", &["boots"]),
     ("ids", &["id-ceiling"]),
     ("table-index", &["kv/*"]),
-    ("without-data", &["lock", "shard-0/ballast", "shard-0/spares/*", "shard-0/clean-stop", "*.tmp", "trash/*"]),
+    (
+        "without-data",
+        &["lock", "timers", "shard-0/ballast", "shard-0/spares/*", "shard-0/clean-stop", "*.tmp", "trash/*"],
+    ),
     ("stamp", &["journal-dir"]),
     ("stamps", &["journal-dir*"]),
 ];

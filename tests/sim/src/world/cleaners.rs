@@ -9,7 +9,7 @@ use crate::schedule::{MICROSECOND, MILLISECOND};
 use dlog_consensus::{PeerStatus, Role, Status};
 use dlog_core::{LogId, LogIndex, MonotonicTime, Offset, Term};
 use dlog_storage::compaction::{Cleaner, Leader, Resources, Step};
-use dlog_storage::{BatchRead, LogReader, SimDisk, StorageError};
+use dlog_storage::{Ages, BatchRead, LogReader, SimDisk, StorageError};
 use std::collections::{BTreeMap, VecDeque};
 
 /// A replica that was heard within this many ticks is reachable.
@@ -27,6 +27,8 @@ pub struct Cleaners {
 }
 
 struct Running {
+    /// None is confirmed: no minimum lag is drawn, and nothing here expires by its arrival.
+    ages: Ages,
     cleaner: Cleaner<SimDisk>,
     /// The life of the process, and the leader's term.
     since: (u64, Term),
@@ -77,9 +79,10 @@ impl World {
         };
         let since = (self.nodes[node].life, status.term);
         let mut running = before.filter(|running| running.since == since).unwrap_or_else(|| {
-            let cleaner = Cleaner::new(reader, options.settings, options.cleaner, self.random.u64(..));
-            Running { cleaner, since, answers: VecDeque::new() }
+            let cleaner = Cleaner::new(reader.clone(), options.settings, options.cleaner, self.random.u64(..));
+            Running { cleaner, since, answers: VecDeque::new(), ages: Ages::default() }
         });
+        running.ages.seen.note_segments(now, &reader, status.progress.read_bound);
         while let Some((_, Some(result))) = running.answers.pop_front_if(|(_, answer)| answer.is_some()) {
             running.cleaner.answered(now, result);
         }
@@ -88,7 +91,7 @@ impl World {
         }
         let step = match self.nodes[node].paused_until > self.schedule.now() {
             true => Ok(Step::Waits),
-            false => running.cleaner.step(&self.leader(node, now, &status), &Plenty),
+            false => running.cleaner.step(&self.leader(node, now, &status, &running.ages), &Plenty),
         };
         match step {
             Ok(Step::Propose(entry)) => {
@@ -118,15 +121,14 @@ impl World {
         Some((machine.status(), process.shard.store.readers.get(replica)?.clone()))
     }
 
-    fn leader(&mut self, node: usize, now: MonotonicTime, status: &Status) -> Leader {
+    fn leader(&mut self, node: usize, now: MonotonicTime, status: &Status, ages: &Ages) -> Leader {
         let behind = || status.peers.iter().filter(|peer| peer.replica != status.replica && !peer.in_sync);
         let is_reachable = |peer: &&PeerStatus| peer.silent_ticks.is_some_and(|ticks| ticks <= REACHABLE_TICKS);
         let aborts = self.nodes[node].process.as_ref().and_then(|process| process.aborts.get(&status.replica).cloned());
         Leader {
             now,
             wall: (self.random.u8(0..16) > 0).then(|| self.wall_clock(node)),
-            // No minimum lag is drawn, and nothing here expires by its arrival.
-            ages: Default::default(),
+            ages: ages.clone().into(),
             term: status.term,
             commit: status.progress.commit,
             bound: status.progress.stable_bound(),

@@ -90,6 +90,11 @@ impl World {
             || Running { keeper: Keeper::new(self.random.u64(..)), ages: Ages::default(), life, stage: Stage::Idle };
         let Running { mut keeper, mut ages, stage, .. } = before.unwrap_or_else(new);
         self.ask_for_ages(node, replica, &mut ages);
+        if let Some((status, reader)) = self.leader_at(node, log) {
+            let now = self.nodes[node].clock(now);
+            ages.seen.note_segments(now, &reader, status.progress.read_bound);
+            ages.seen.note_log_start(now, status.progress.log_start, options.delete_delay);
+        }
         let stage = match stage {
             Stage::Idle => self.begin_round((node, log), (&mut keeper, &ages), options)?,
             Stage::Until(end, round) if end <= now => self.end_round((node, log), replica, &round),

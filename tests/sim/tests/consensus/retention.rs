@@ -327,31 +327,19 @@ fn what_is_dropped_before_it_is_applied_is_still_applied() {
     assert_eq!(cluster.machine(away).status().local_start, cluster.node(away).durable.start.index);
 }
 
-fn expiring(expiry: Duration) -> ReplicaOptions {
-    ReplicaOptions { producer_expiry: expiry, ..ReplicaOptions::default() }
-}
-
 #[test]
 fn silent_producers_are_forgotten_on_all_replicas_at_once() {
-    let (mut cluster, leader) = three(11, expiring(Duration::from_secs(20)));
+    let (mut cluster, leader) = three(11, ReplicaOptions::default());
     append(&mut cluster, leader, 0..2);
     let other = cluster.propose(leader, batch(Some((8, 0, 0)), 1001, 1), Acks::Quorum);
     cluster.await_answer(other).expect("acked");
-    let mut next = 2;
+    let through = cluster.machine(leader).progress().commit;
     // Producer 9 goes on, producer 8 doesn't; the leader changes meanwhile.
-    for part in 0..3 {
-        let until = cluster.now.plus(Duration::from_secs(8));
-        while cluster.now < until {
-            cluster.round();
-        }
-        let leader = cluster.elect();
-        append(&mut cluster, leader, next..next + 1);
-        next += 1;
-        if part == 0 {
-            cluster.step(leader, Input::TransferLeadership { to: None });
-            cluster.run_until("another leads", |cluster| cluster.leader().is_some_and(|other| other != leader));
-        }
-    }
+    cluster.step(leader, Input::TransferLeadership { to: None });
+    cluster.run_until("another leads", |cluster| cluster.leader().is_some_and(|other| other != leader));
+    let (leader, next) = (cluster.elect(), 3);
+    append(&mut cluster, leader, 2..next);
+    cluster.ids().into_iter().for_each(|id| cluster.step(id, Input::ExpireProducers { through }));
     cluster
         .run_until("an expiry", |cluster| cluster.ledger.iter().any(|frame| frame.kind == FrameKind::ProducerExpiry));
     let leader = cluster.elect();
@@ -386,21 +374,15 @@ fn go_on(cluster: &mut Cluster, producer: i64, any_first_sequence: bool) -> Resu
 
 #[test]
 fn an_unknown_producer_goes_on_unless_one_that_may_retry_was_pushed_out() {
-    let (mut cluster, _) = three(13, ReplicaOptions { producers_max: 2, ..expiring(Duration::from_secs(4 * 3600)) });
+    let (mut cluster, _) = three(13, ReplicaOptions { producers_max: 2, ..ReplicaOptions::default() });
     assert_eq!(go_on(&mut cluster, 1, false), Err(ErrorCode::UnknownProducerId));
     for producer in 1..=3 {
         go_on(&mut cluster, producer, true).expect("every producer so far is remembered");
     }
     assert_eq!(go_on(&mut cluster, 4, true), Err(ErrorCode::UnknownProducerId), "producer 1 may retry");
-    // The first quarter of an hour ends with a note of what is applied, the second makes it old
-    // enough.
-    for _ in 0..2 {
-        cluster.converge();
-        cluster.now = cluster.now.plus(Duration::from_secs(16 * 60));
-        for _ in 0..20 {
-            cluster.round();
-        }
-    }
+    let leader = cluster.elect();
+    let through = cluster.machine(leader).progress().commit;
+    cluster.step(leader, Input::RetriesEnded { through });
     assert_eq!(go_on(&mut cluster, 4, false), Err(ErrorCode::UnknownProducerId));
     go_on(&mut cluster, 4, true).expect("producer 1 has given up");
     for id in cluster.ids() {
@@ -411,7 +393,11 @@ fn an_unknown_producer_goes_on_unless_one_that_may_retry_was_pushed_out() {
         cluster.crash(id);
         cluster.start(id);
     }
-    assert_eq!(go_on(&mut cluster, 5, true), Err(ErrorCode::UnknownProducerId), "nobody knows how long ago that was");
+    assert_eq!(
+        go_on(&mut cluster, 5, true),
+        Err(ErrorCode::UnknownProducerId),
+        "nobody has said how long ago that was"
+    );
 }
 
 /// What is dropped is not asked for: a fetch for a lagging peer that is under way when its frames

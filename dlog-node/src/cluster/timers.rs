@@ -1,0 +1,154 @@
+//! Keeps the timers of this node's replicas: notes how far each has come, tells it which waits are
+//! over, and saves the notes. [`dlog_storage::directory::timers`] says how time counts across a restart.
+
+use crate::shard::inbox::ShardMessage;
+use crate::shard::replicas::ReplicaHandle;
+use crate::state::context::NodeContext;
+use dlog_consensus::{RETRIES_END_AFTER, Role};
+use dlog_core::{LogIndex, MonotonicTime, ReplicaId};
+use dlog_storage::OsDisk;
+use dlog_storage::directory::timers::{self, ReplicaTimers};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// For so long after a start it looks more often, because the first requests may depend on the downtime.
+const EAGER_FOR: Duration = Duration::from_secs(10);
+/// The longest time between two searches for expired producers.
+const SWEEP_EVERY_MAX: Duration = Duration::from_secs(60);
+/// The pause after a write grows with the file. A crash delays a wait by one pause at most.
+const SAVED_BYTES_PER_SECOND: usize = 2048;
+const SAVE_EVERY_MIN: Duration = Duration::from_secs(10);
+const SAVE_EVERY_MAX: Duration = Duration::from_secs(600);
+
+/// For each replica, the index through which it was told that retries have ended.
+type Told = BTreeMap<ReplicaId, LogIndex>;
+
+/// One look at all replicas.
+struct Look {
+    now: MonotonicTime,
+    /// Whether producers expire now.
+    sweeps: bool,
+    /// Whether the downtime was just added to all notes.
+    has_aged: bool,
+    producer_expiry: Duration,
+    delete_delay: Option<Duration>,
+}
+
+/// Runs until the node stops.
+pub async fn keep(context: Arc<NodeContext>, disk: OsDisk) {
+    tokio::join!(keep_noting(&context), keep_saving(&context, &disk));
+}
+
+async fn keep_noting(context: &NodeContext) {
+    let sweep_every = context.config.expiry_check_interval.min(SWEEP_EVERY_MAX);
+    let (mut told, mut swept) = (Told::new(), context.clock.now());
+    loop {
+        let sweeps = context.clock.now().since(swept) >= sweep_every;
+        if sweeps {
+            swept = context.clock.now();
+        }
+        note_all(context, &mut told, sweeps);
+        tokio::time::sleep(pause(context)).await;
+    }
+}
+
+fn pause(context: &NodeContext) -> Duration {
+    if context.running_since.elapsed() < EAGER_FOR && context.replicas.timers.lock().lacks_downtime() {
+        return LOOK_EVERY / 10;
+    }
+    context.config.tier.as_ref().map_or(LOOK_EVERY, |tier| LOOK_EVERY.min(tier.delete_delay / 4))
+}
+
+async fn keep_saving(context: &Arc<NodeContext>, disk: &OsDisk) {
+    loop {
+        tokio::time::sleep(LOOK_EVERY).await;
+        if context.replicas.timers.take_change() {
+            let (context, disk) = (Arc::clone(context), disk.clone());
+            let bytes = tokio::task::spawn_blocking(move || save(&context, &disk)).await.unwrap_or_default();
+            let pause = Duration::from_secs((bytes / SAVED_BYTES_PER_SECOND) as u64);
+            tokio::time::sleep(pause.clamp(SAVE_EVERY_MIN, SAVE_EVERY_MAX)).await;
+        }
+    }
+}
+
+/// Notes and saves what has happened in the node's last moments. Blocks.
+pub fn finish(context: &NodeContext, disk: &OsDisk) {
+    note_all(context, &mut Told::new(), false);
+    save(context, disk);
+}
+
+/// Returns the size of the file.
+fn save(context: &NodeContext, disk: &OsDisk) -> usize {
+    let shared = &context.replicas.timers;
+    let _alone = shared.saving.lock().expect("no holder panics");
+    let encoded = shared.lock().encode(context.cluster_id(), context.clock.now());
+    if let Err(error) = timers::save(disk, &encoded) {
+        const TEXT: &str = "the timers can't be saved, so retention may be late after a restart";
+        shared.note_change();
+        if let Some(times) = context.warns(TEXT) {
+            tracing::warn!(%error, times, "{TEXT}");
+        }
+    }
+    encoded.len()
+}
+
+fn note_all(context: &NodeContext, told: &mut Told, sweeps: bool) {
+    let mut handles = context.replicas.all();
+    handles.retain(|handle| !handle.log.has_state());
+    let mut timers = context.replicas.timers.lock();
+    let (wall, now) = (context.clock_agreement.wall_clock(), context.clock.now());
+    let look = Look {
+        now,
+        sweeps,
+        has_aged: wall.is_some_and(|wall| timers.note_wall_clock(now, wall)),
+        producer_expiry: context.catalogue().expirations().of_producers(),
+        delete_delay: context.config.tier.as_ref().map(|tier| tier.delete_delay),
+    };
+    let mut has_changed = look.has_aged;
+    for handle in &handles {
+        has_changed |= look.at(handle, timers.replicas.entry(handle.replica.0).or_default(), told);
+    }
+    if timers.replicas.len() > handles.len() {
+        handles.sort_unstable_by_key(|handle| handle.replica.0);
+        timers.replicas.retain(|id, _| handles.binary_search_by_key(id, |handle| handle.replica.0).is_ok());
+        told.retain(|replica, _| timers.replicas.contains_key(&replica.0));
+    }
+    if has_changed {
+        context.replicas.timers.note_change();
+    }
+}
+
+impl Look {
+    /// Returns whether the replica's timers have changed.
+    fn at(&self, handle: &ReplicaHandle, timers: &mut ReplicaTimers, told: &mut Told) -> bool {
+        let (now, replica, progress) = (self.now, handle.replica, handle.progress());
+        let Some(reader) = handle.reader().filter(|_| !progress.is_stopped) else { return false };
+        let is_first = !told.contains_key(&replica);
+        if is_first {
+            // After a forced recovery, lost indexes are given again. Offsets never are.
+            timers.retries.limit(progress.commit.0);
+            timers.producers.limit(progress.commit.0);
+        }
+        let mut has_changed = timers.offsets.note_segments(now, reader, progress.read_bound);
+        if let Some(delay) = self.delete_delay {
+            has_changed |= timers.offsets.note_log_start(now, progress.log_start, delay);
+        }
+        if has_changed || is_first || self.has_aged {
+            handle.change_ages(|ages| ages.seen.clone_from(&timers.offsets));
+        }
+        has_changed |= timers.retries.note_for(now, progress.commit.0, RETRIES_END_AFTER);
+        has_changed |= timers.producers.note_for(now, progress.commit.0, self.producer_expiry);
+
+        let through = LogIndex(timers.retries.before(RETRIES_END_AFTER, now));
+        if told.insert(replica, through).unwrap_or_default() < through {
+            handle.inbox.send(ShardMessage::RetriesEnded { replica, through });
+        }
+        let through = LogIndex(timers.producers.before(self.producer_expiry, now));
+        if self.sweeps && progress.role == Role::Leader && through > LogIndex::ZERO {
+            handle.inbox.send(ShardMessage::ExpireProducers { replica, through });
+        }
+        has_changed
+    }
+}
