@@ -44,6 +44,7 @@ pub struct Coordinator<C, const EPOCH_MAX: i16 = { transactions::EPOCH_MAX }> {
     /// The same for their ranges of dead jobs.
     dead_ranges: usize,
     allows_dead_jobs: bool,
+    allows_lock_ends: bool,
     /// Groups that may have changed since the last step.
     touched: BTreeSet<String>,
     stepped: MonotonicTime,
@@ -74,6 +75,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
             queue_bytes: 0,
             dead_ranges: 0,
             allows_dead_jobs: false,
+            allows_lock_ends: false,
             touched: BTreeSet::new(),
             stepped: now,
             staging,
@@ -90,6 +92,10 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
 
     fn allow_dead_jobs(&mut self) {
         self.allows_dead_jobs = true;
+    }
+
+    fn allow_lock_ends(&mut self) {
+        self.allows_lock_ends = true;
     }
 
     fn take(&mut self, now: Now, state: &impl StateView, request: Request, caller: C, outcome: &mut Outcome<C>) {

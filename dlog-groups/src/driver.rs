@@ -67,6 +67,10 @@ pub trait Environment {
     fn allows_dead_jobs(&self) -> bool {
         true
     }
+    /// Whether every node stores the ends of long locks.
+    fn allows_lock_ends(&self) -> bool {
+        true
+    }
 }
 
 /// What the shell has to do. After all but [`Action::Wait`], it polls again at once.
@@ -121,6 +125,8 @@ pub struct Driver<M: Machine> {
     queue: Queue<M>,
     leader: Option<Leader<M>>,
     paused_until: MonotonicTime,
+    /// It outlives a term, or frequent elections would keep anything from expiring.
+    expire_at: Option<MonotonicTime>,
 }
 
 /// What is dropped when the term ends or a step fails.
@@ -132,7 +138,6 @@ struct Leader<M: Machine> {
     /// Whether the log has had no machine before.
     is_first: bool,
     loaded_at: MonotonicTime,
-    expire_at: MonotonicTime,
     /// The current step's entries that aren't committed yet.
     entries: VecDeque<Bytes>,
     /// The current step's answers.
@@ -162,7 +167,13 @@ enum Phase {
 
 impl<M: Machine> Driver<M> {
     pub fn new(options: DriverOptions) -> Driver<M> {
-        Driver { options, queue: VecDeque::new(), leader: None, paused_until: MonotonicTime::default() }
+        Driver {
+            options,
+            queue: VecDeque::new(),
+            leader: None,
+            paused_until: MonotonicTime::default(),
+            expire_at: None,
+        }
     }
 
     /// Queues a request. Pass all that have arrived before each poll: a step applies the timeouts,
@@ -257,7 +268,10 @@ impl<M: Machine> Driver<M> {
                 (Phase::Applying(index), Some(Action::Wait(Some(Wake::Applied(index)))))
             }
             Phase::Applying(_) => (Phase::Idle, None),
-            Phase::Idle => leader.step(now, &mut self.queue, self.options, node)?,
+            Phase::Idle => {
+                let expire_at = self.expire_at.get_or_insert(now.monotonic.plus(self.options.expire_every));
+                leader.step(now, &mut self.queue, expire_at, self.options, node)?
+            }
         };
         leader.phase = phase;
         Ok(action)
@@ -302,7 +316,6 @@ impl<M: Machine> Leader<M> {
             machine: None,
             is_first: false,
             loaded_at: MonotonicTime::default(),
-            expire_at: MonotonicTime::default(),
             entries: VecDeque::from([changes::encode(Vec::new())]),
             answers: Vec::new(),
             messages: Vec::new(),
@@ -315,6 +328,7 @@ impl<M: Machine> Leader<M> {
         &mut self,
         now: Now,
         queue: &mut Queue<M>,
+        expire_at: &mut MonotonicTime,
         options: DriverOptions,
         node: &impl Environment,
     ) -> Result<(Phase, Option<ActionOf<M>>), Cause> {
@@ -323,12 +337,12 @@ impl<M: Machine> Leader<M> {
             if self.is_first {
                 machine.note_first();
             }
-            (self.loaded_at, self.expire_at) = (now.monotonic, now.monotonic.plus(options.expire_every));
+            self.loaded_at = now.monotonic;
             return Ok((Phase::Idle, None));
         };
         let due = |machine: &M, expire_at| machine.next_step().map_or(expire_at, |next| next.min(expire_at));
         if queue.is_empty() {
-            let due = due(machine, self.expire_at);
+            let due = due(machine, *expire_at);
             if now.monotonic < due {
                 return Ok((Phase::Idle, Some(Action::Wait(Some(Wake::At(due))))));
             }
@@ -336,13 +350,16 @@ impl<M: Machine> Leader<M> {
         if node.allows_dead_jobs() {
             machine.allow_dead_jobs();
         }
+        if node.allows_lock_ends() {
+            machine.allow_lock_ends();
+        }
         let mut outcome = Outcome::default();
         while outcome.changes.iter().map(size_of_change).sum::<usize>() < options.entry_bytes {
             let Some((request, caller)) = queue.pop_front() else { break };
             machine.take(now, node.state(), request, caller, &mut outcome);
         }
-        if now.monotonic >= self.expire_at {
-            self.expire_at = now.monotonic.plus(options.expire_every);
+        if now.monotonic >= *expire_at {
+            *expire_at = now.monotonic.plus(options.expire_every);
             if now.is_wall_trusted {
                 machine.expire(now, node.state(), |topic| node.topic_exists(topic), &mut outcome);
             }
@@ -360,7 +377,7 @@ impl<M: Machine> Leader<M> {
             (Phase::InFlight, Some(Action::ReadIndex))
         } else if self.answers.is_empty() && self.messages.is_empty() && self.released.is_empty() {
             // The shell gets control back even if the next step is due already.
-            (Phase::Idle, Some(Action::Wait(Some(Wake::At(due(machine, self.expire_at))))))
+            (Phase::Idle, Some(Action::Wait(Some(Wake::At(due(machine, *expire_at))))))
         } else {
             (Phase::Idle, self.release_answers())
         })

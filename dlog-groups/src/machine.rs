@@ -5,6 +5,10 @@ use crate::changes::Change;
 use crate::message::Message;
 use bytes::Bytes;
 use dlog_core::{MonotonicTime, TopicId};
+use std::time::Duration;
+
+/// The least time that a new coordinator leaves of a stored timeout. Its client has to find it first.
+const RESUMED_MIN: Duration = Duration::from_secs(10);
 
 /// The time, by two clocks.
 #[derive(Clone, Copy, Debug)]
@@ -22,6 +26,18 @@ impl Now {
     /// future, and the next check for expiry replaces it with the time of that check.
     pub(crate) fn expiry_base_ms(self) -> i64 {
         if self.is_wall_trusted { self.wall_ms } else { i64::MAX }
+    }
+
+    /// The end of a timeout, to be stored. `None` if the clock may be wrong.
+    pub(crate) fn stored_end(self, end: MonotonicTime) -> Option<i64> {
+        let rest_ms = end.since(self.monotonic).as_millis() as u64;
+        self.is_wall_trusted.then(|| self.wall_ms.saturating_add_unsigned(rest_ms))
+    }
+
+    /// When a stored timeout ends here. It is never later than `restarted`, its end if it began again.
+    pub(crate) fn resumed_end(self, stored_ms: i64, restarted: MonotonicTime) -> MonotonicTime {
+        let rest = Duration::from_millis(stored_ms.saturating_sub(self.wall_ms).try_into().unwrap_or(0));
+        self.monotonic.plus(rest.max(RESUMED_MIN).min(restarted.since(self.monotonic)))
     }
 }
 
@@ -72,6 +88,9 @@ pub trait Machine: Sized {
 
     /// Comes before a step once every node can read the dead jobs of queues.
     fn allow_dead_jobs(&mut self) {}
+
+    /// Comes before a step once every node stores the ends of long locks.
+    fn allow_lock_ends(&mut self) {}
 
     /// Handles a request. The answer may come with a later request or step.
     fn take(

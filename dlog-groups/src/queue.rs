@@ -71,6 +71,7 @@ struct Step<'a> {
     settings: &'a Settings,
     setter: &'a Setter,
     keeps_dead: bool,
+    stores_lock_ends: bool,
 }
 
 /// Invariant: `bytes` and `dead_ranges` are the sums of the ledgers'.
@@ -81,6 +82,9 @@ pub(crate) struct Queue {
     members: Members,
     pub(crate) bytes: usize,
     pub(crate) dead_ranges: usize,
+    pub(crate) stores_lock_ends: bool,
+    /// Its locks have begun again at its load, and wait for a wall clock that can be trusted.
+    has_restarted_locks: bool,
     /// Whether the coordinator lets it keep further dead jobs.
     pub(crate) may_keep_dead: bool,
     /// The ledgers that may have changed in this step.
@@ -139,6 +143,8 @@ impl Queue {
             members: Members::default(),
             bytes: 0,
             dead_ranges: 0,
+            stores_lock_ends: false,
+            has_restarted_locks: false,
             may_keep_dead: false,
             touched: BTreeSet::new(),
             next_tick: None,
@@ -164,6 +170,7 @@ impl Queue {
             settings,
             setter,
             keeps_dead,
+            stores_lock_ends: self.stores_lock_ends,
         };
         self.bytes -= ledger.runs.bytes;
         self.dead_ranges -= ledger.dead.len();
@@ -248,7 +255,8 @@ impl Queue {
             true => offer.span.end,
             false => 0,
         };
-        let mut take = Take { held: Held { holder, round }, wanted: exchange.count.into(), locks: Vec::new() };
+        let mut take =
+            Take { held: Held { holder, round, until_ms: None }, wanted: exchange.count.into(), locks: Vec::new() };
         let mut has_jobs = false;
         for offer in &exchange.offers {
             self.with(turn, offer.span.partition(), |ledger, step| {
@@ -353,6 +361,9 @@ impl Queue {
     /// marks.
     pub(crate) fn finish(&mut self, turn: &mut Turn<'_>, pause: Option<Duration>) {
         let now = turn.now.monotonic;
+        if turn.now.is_wall_trusted && std::mem::take(&mut self.has_restarted_locks) {
+            self.with_each(turn, |ledger, step| ledger.runs.resume_locks(step));
+        }
         if let Some(pause) = pause.filter(|_| self.next_tick.is_some()) {
             self.members.forgive(pause, now.plus(self.definition.settings.session));
             self.with_each(turn, |ledger, step| ledger.forgive(step, pause));

@@ -175,6 +175,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         let may_keep_dead = self.may_keep_dead();
         for queue in self.queues.values_mut() {
             queue.may_keep_dead = may_keep_dead;
+            queue.stores_lock_ends = self.allows_lock_ends;
             queue.finish(&mut turn(now, outcome), pause);
         }
         self.queue_bytes = self.queues.values().map(|queue| queue.bytes).sum();

@@ -129,7 +129,7 @@ impl Ledger {
         for (part, deliveries) in Vec::from_iter(held.map(|(part, jobs)| (part, jobs.deliveries))) {
             match settlement.verdict() {
                 Verdict::Accept | Verdict::Skip => self.runs.replace(step, part, None),
-                Verdict::Renew => self.runs.postpone(step, part, step.now.monotonic.plus(step.settings.lock)),
+                Verdict::Renew => self.runs.renew(step, part),
                 Verdict::GiveBack => self.delay(step, part, deliveries - 1, Duration::ZERO),
                 Verdict::Reject => self.kill(step, part, deliveries, reason("it was rejected")),
                 Verdict::Release => {
@@ -317,6 +317,6 @@ impl Take {
     fn add(&mut self, step: &Step<'_>, span: Span, delivery: u32) -> Jobs {
         self.wanted -= span.end - span.first;
         self.locks.push(Lock { span, delivery });
-        Jobs { deliveries: delivery, state: State::Locked(self.held), due: step.now.monotonic.plus(step.settings.lock) }
+        Jobs::locked(step, self.held, delivery)
     }
 }

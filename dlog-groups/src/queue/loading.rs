@@ -66,6 +66,7 @@ impl Stored {
                     ledger.load_dead(step, dead);
                 });
             }
+            queue.has_restarted_locks = true;
             queue.touched.extend(queue.ledgers.keys());
             queues.insert(name, queue);
         }

@@ -4,7 +4,7 @@
 //! of a split run is written first, and [`Runs::load`] cuts each run at the following one.
 
 use super::Step;
-use super::stored::{RunValue, State, run_key};
+use super::stored::{Held, RunValue, State, run_key};
 use crate::request::Partition;
 use dlog_core::MonotonicTime;
 use prost::Message as _;
@@ -14,14 +14,27 @@ use std::time::Duration;
 
 /// About the stored bytes of a run, without the queue's name and a reason.
 const RUN_BYTES: usize = 48;
+/// The end of a longer lock is stored. A shorter one begins again at a new coordinator, so that its
+/// frequent renewals need no writes.
+const SHORT_LOCK_MAX: Duration = Duration::from_secs(600);
 
 /// What the jobs of a run have in common.
 #[derive(Clone, Debug)]
 pub(super) struct Jobs {
     pub(super) deliveries: u32,
     pub(super) state: State,
-    /// When the lock or the delay ends. It is only in memory, so a renewal writes nothing.
+    /// When the lock or the delay ends.
     pub(super) due: MonotonicTime,
+}
+
+impl Jobs {
+    /// Jobs whose lock begins now.
+    pub(super) fn locked(step: &Step<'_>, held: Held, deliveries: u32) -> Jobs {
+        let due = step.now.monotonic.plus(step.settings.lock);
+        let until_ms =
+            step.now.stored_end(due).filter(|_| step.stores_lock_ends && step.settings.lock > SHORT_LOCK_MAX);
+        Jobs { deliveries, state: State::Locked(Held { until_ms, ..held }), due }
+    }
 }
 
 /// The runs in one state, by their due times and first offsets.
@@ -70,7 +83,7 @@ impl Runs {
     }
 
     /// Takes the stored runs, and completes a step of which only a prefix was committed. Locks
-    /// start again.
+    /// start again, until [`Runs::resume_locks`].
     pub(super) fn load(&mut self, step: &mut Step<'_>, stored: BTreeMap<u64, RunValue>, next: u64) {
         let mut limit = next;
         for (first, RunValue { length, deliveries, state }) in stored.into_iter().rev() {
@@ -93,6 +106,29 @@ impl Runs {
             }
             limit = first;
         }
+    }
+
+    /// Lets the locks whose ends are stored go on where they were.
+    pub(super) fn resume_locks(&mut self, step: &mut Step<'_>) {
+        for first in Vec::from_iter(self.locked.all()) {
+            if let (offsets, &Jobs { state: State::Locked(Held { until_ms: Some(end), .. }), due, .. }) =
+                self.get(first)
+            {
+                self.postpone(step, offsets, step.now.resumed_end(end, due));
+            }
+        }
+    }
+
+    /// Begins the lock of a part of one run again.
+    pub(super) fn renew(&mut self, step: &mut Step<'_>, part: Range<u64>) {
+        let Some((_, &Jobs { state: State::Locked(held), deliveries, .. })) = self.within(part.clone()).next() else {
+            return;
+        };
+        let renewed = Jobs::locked(step, held, deliveries);
+        if renewed.state == State::Locked(held) {
+            return self.postpone(step, part, renewed.due);
+        }
+        self.replace(step, part, Some(renewed));
     }
 
     pub(super) fn first(&self) -> Option<u64> {

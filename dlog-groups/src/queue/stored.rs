@@ -84,6 +84,9 @@ pub(super) struct Held {
     pub(super) holder: u64,
     #[prost(fixed32, tag = "2")]
     pub(super) round: u32,
+    /// The wall time at which a long lock ends. Level 8.
+    #[prost(int64, optional, tag = "3")]
+    pub(super) until_ms: Option<i64>,
 }
 
 #[derive(Clone, Copy, PartialEq, prost::Message)]

@@ -32,6 +32,8 @@ pub(super) struct Active<C> {
     store_at: Option<MonotonicTime>,
     /// When the open transaction times out.
     deadline: Option<MonotonicTime>,
+    /// When to look again for the wall clock that the stored deadline needs.
+    resume_at: Option<MonotonicTime>,
     /// The targets of the ending transaction that haven't acknowledged, and when each gets the marker.
     unmarked: BTreeMap<Target, MonotonicTime>,
     ending_since: MonotonicTime,
@@ -59,11 +61,13 @@ pub(super) fn answer<C>(caller: C, result: Result<Answer, TransactionError>, out
 }
 
 impl<C> Active<C> {
-    /// The timeout of an open transaction starts again.
+    /// The timeout of an open transaction starts again, until [`Active::keep_deadline`] knows better.
     pub fn new(name: String, id: Id, now: MonotonicTime, epoch_max: i16) -> Active<C> {
         let deadline = id.open.as_ref().map(|_| now.plus(id.timeout));
+        let resume_at = id.open.as_ref().and_then(|open| open.deadline_ms).map(|_| now);
         let (unmarked, waiting) = Default::default();
-        let mut active = Active { name, id, epoch_max, store_at: None, deadline, unmarked, ending_since: now, waiting };
+        let mut active =
+            Active { name, id, epoch_max, store_at: None, deadline, resume_at, unmarked, ending_since: now, waiting };
         active.begin_markers(now);
         active
     }
@@ -242,6 +246,7 @@ impl<C> Active<C> {
     /// Ends a step. Returns whether the id has to stay in memory.
     pub fn finish(&mut self, now: Now, outcome: &mut Outcome<C>) -> bool {
         self.release(now, outcome);
+        self.keep_deadline(now);
         if self.id.ending.is_none() && self.deadline.is_some_and(|deadline| deadline <= now.monotonic) {
             self.force_abort(now, Decision::TimedOut, outcome);
         }
@@ -255,6 +260,21 @@ impl<C> Active<C> {
             outcome.changes.extend(stored::changes(&self.name, &self.id));
         }
         !self.id.is_idle() || self.store_at.is_some() || !self.waiting.is_empty()
+    }
+
+    /// Stores when the open transaction times out, or takes that from an earlier coordinator.
+    fn keep_deadline(&mut self, now: Now) {
+        let resumes = self.resume_at.take().is_some();
+        let (Some(open), Some(deadline), None) = (&mut self.id.open, self.deadline, &self.id.ending) else { return };
+        match open.deadline_ms {
+            Some(end) if resumes && now.is_wall_trusted => self.deadline = Some(now.resumed_end(end, deadline)),
+            Some(_) if resumes => self.resume_at = Some(now.monotonic.plus(REPEAT_AFTER)),
+            None if now.is_wall_trusted => {
+                open.deadline_ms = now.stored_end(deadline);
+                self.store_at.get_or_insert(now.monotonic.plus(STORE_WITHIN));
+            }
+            _ => {}
+        }
     }
 
     /// Serves the callers whose wait is over, in the order in which they came.
@@ -284,7 +304,7 @@ impl<C> Active<C> {
         let has_ended = self.id.ending.is_none();
         let waits = self.waiting.iter().map(|(_, until, _)| if has_ended { self.ending_since } else { *until });
         let timeout = self.deadline.filter(|_| has_ended);
-        waits.chain(self.unmarked.values().copied()).chain(timeout).chain(self.store_at).min()
+        waits.chain(self.unmarked.values().copied()).chain(timeout).chain(self.store_at).chain(self.resume_at).min()
     }
 
     pub fn into_callers(self) -> impl Iterator<Item = C> {

@@ -35,6 +35,8 @@ pub(super) struct Last {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Transaction {
     pub began_ms: i64,
+    /// When it times out, once a wall clock that can be trusted has said so.
+    pub deadline_ms: Option<i64>,
     pub targets: BTreeSet<Target>,
 }
 
@@ -93,7 +95,11 @@ impl Id {
             return Err(TransactionError::TooLarge);
         }
         self.number += u64::from(self.open.is_none());
-        let open = self.open.get_or_insert_with(|| Transaction { began_ms: wall_ms, targets: BTreeSet::new() });
+        let open = self.open.get_or_insert_with(|| Transaction {
+            began_ms: wall_ms,
+            deadline_ms: None,
+            targets: BTreeSet::new(),
+        });
         open.targets.extend(new.into_iter().cloned());
         Ok(true)
     }

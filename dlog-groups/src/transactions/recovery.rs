@@ -51,7 +51,11 @@ pub fn fence_all(state: &impl StateView) -> Vec<Change> {
 pub fn ending(marker: Marker, targets: BTreeSet<Target>, now_ms: i64) -> (u32, Vec<Change>) {
     let Marker { producer, number, commits } = marker;
     let name = format!("recovered-{}-{number}", producer.id.0);
-    let ending = Some(Ending { transaction: Transaction { began_ms: now_ms, targets }, marker, decided_ms: now_ms });
+    let ending = Some(Ending {
+        transaction: Transaction { deadline_ms: None, began_ms: now_ms, targets },
+        marker,
+        decided_ms: now_ms,
+    });
     let id =
         Id { number, ending, last: Some(Last { producer, commits, is_forced: true }), ..fenced(producer.id, now_ms) };
     (coordinator_of(&name), stored::changes(&name, &id))

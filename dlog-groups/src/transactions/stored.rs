@@ -75,6 +75,9 @@ struct TransactionValue {
     partitions: Vec<u32>,
     #[prost(string, repeated, tag = "4")]
     groups: Vec<String>,
+    /// Earlier versions ignore it, and drop it when they write.
+    #[prost(int64, optional, tag = "5")]
+    deadline_ms: Option<i64>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -180,7 +183,8 @@ pub(super) fn describe(name: &str, id: &Id) -> Described {
 fn encode(id: &Id) -> Vec<u8> {
     let producer = |ProducerEpoch { id, epoch }| Some(ProducerValue { id: id.0, epoch: epoch.into() });
     let transaction = |transaction: &Transaction| {
-        let mut value = TransactionValue { began_ms: transaction.began_ms, ..TransactionValue::default() };
+        let Transaction { began_ms, deadline_ms, .. } = *transaction;
+        let mut value = TransactionValue { began_ms, deadline_ms, ..TransactionValue::default() };
         for target in &transaction.targets {
             match target {
                 Target::Partition((topic, partition)) => {
@@ -220,7 +224,7 @@ fn decode(bytes: &[u8]) -> Option<Id> {
     let transaction = |value: TransactionValue| {
         let partitions = value.topics.into_iter().map(TopicId).zip(value.partitions.into_iter().map(PartitionIndex));
         let targets = partitions.map(Target::Partition).chain(value.groups.into_iter().map(Target::Group)).collect();
-        Transaction { began_ms: value.began_ms, targets }
+        Transaction { began_ms: value.began_ms, deadline_ms: value.deadline_ms, targets }
     };
     let ending = |value: EndingValue| {
         let marker = Marker { producer: producer(value.producer)?, number: value.number, commits: value.commits };

@@ -261,3 +261,19 @@ fn every_member_gets_a_partition_and_every_partition_a_member() {
         assert_eq!(world.answer_to(Request::Delete { group: "q".into(), keeps_settings: false }), Ok(Told::Done));
     }
 }
+
+#[test]
+fn a_long_lock_goes_on_at_each_new_coordinator_from_its_last_renewal() {
+    let mut world = World::with_queue(&[(LOCK, "1200000"), (RETRY_DELAY, "0")]);
+    let after_minutes = |world: &mut World, minutes: u64, request: Exchange| {
+        world.fail_over();
+        world.coordinator.allow_lock_ends();
+        world.pass(minutes * 60_000);
+        locks(&world.exchange(request))
+    };
+    assert_eq!(after_minutes(&mut world, 1, take(1, 2, 0..2)), [(0..2, 1)]);
+    after_minutes(&mut world, 10, settle(1, 1..2, Verdict::Renew));
+    assert_eq!(after_minutes(&mut world, 9, take(2, 2, 0..2)), []);
+    assert_eq!(after_minutes(&mut world, 2, take(3, 2, 0..2)), [(0..1, 2)]);
+    assert_eq!(after_minutes(&mut world, 10, take(4, 2, 0..2)), [(1..2, 2)]);
+}

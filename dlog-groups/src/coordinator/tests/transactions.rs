@@ -181,9 +181,9 @@ fn after_a_timeout_the_producer_can_go_on_but_not_commit() {
     assert_eq!(world.ask(register(0, 0, old(1))), Ok(Said::Open(1)));
     world.pass(TIMEOUT_MS - 1);
     world.fail_over();
-    world.pass(TIMEOUT_MS - 1);
-    assert_eq!(world.state(), State::Open, "a new coordinator counts again");
-    world.pass(1);
+    world.pass(9_999);
+    assert_eq!(world.state(), State::Open, "the producer gets time to find the new coordinator");
+    world.pass(2);
     assert_eq!((world.mark(true).len(), world.state()), (1, State::Aborted));
     assert_eq!((world.ended(end(0, true, NEW)), world.ended(end(0, false, NEW))), (Err(Fenced), Ok(at(1))));
     assert_eq!(
@@ -258,5 +258,21 @@ fn an_id_that_was_used_by_a_wrong_clock_counts_from_the_next_agreement() {
         world.now = Now { wall_ms, is_wall_trusted: true, ..world.now };
         world.send(Request::Transaction(Ask::Forget(transactions::expired(&world.state, wall_ms))));
         assert_eq!(transactions::idle(&world.state).len(), ids, "at {wall_ms}");
+    }
+}
+
+#[test]
+fn a_timeout_goes_on_at_each_new_coordinator_but_not_by_a_wrong_clock() {
+    let mut world = World::with_producer();
+    world.ask(register(0, 0, NEW)).expect("it is open");
+    let right = world.now;
+    world.now = Now { wall_ms: right.wall_ms + 1_000_000, is_wall_trusted: false, ..right };
+    world.fail_over();
+    world.pass(20_000);
+    world.now = Now { wall_ms: right.wall_ms + 20_000, is_wall_trusted: true, ..world.now };
+    for (ms, state) in [(15_000, State::Open), (14_000, State::Open), (12_000, State::Aborting)] {
+        world.fail_over();
+        world.pass(ms);
+        assert_eq!(world.state(), state, "after {ms} ms more");
     }
 }

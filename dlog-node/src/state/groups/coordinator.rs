@@ -67,6 +67,10 @@ impl Environment for Task {
     fn allows_dead_jobs(&self) -> bool {
         self.catalogue.borrow().level() >= dlog_replication::level::LEVEL_OF_DEAD_JOBS
     }
+
+    fn allows_lock_ends(&self) -> bool {
+        self.catalogue.borrow().level() >= dlog_replication::level::LEVEL_OF_LOCK_ENDS
+    }
 }
 
 impl Task {
