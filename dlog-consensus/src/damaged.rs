@@ -215,6 +215,7 @@ impl DamagedReplica {
             pinned_bytes: 0,
             pending_requests: 0,
             producers: 0,
+            knows_who_retries: true,
             unpersisted_since: None,
             waited_ticks: 0,
             failed_fetches: 0,

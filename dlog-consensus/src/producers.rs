@@ -7,8 +7,9 @@
 //!
 //! Expiry entries remove silent producers (`replica/expiry.rs`). The table is bounded: when it is
 //! full, the producer with the oldest last batch (by index) is removed. If a removed producer sends
-//! its next batch, it gets `unknown_producer_id`, unless its proposal allows any first sequence. If
-//! it retries its very first batch, the batch is appended again, because the producer looks new.
+//! its next batch, it gets `unknown_producer_id`, unless its proposal allows any first sequence and
+//! the batch is no retry ([`Retries`]). If it retries its very first batch, the batch is appended again,
+//! because the producer looks new.
 //!
 //! A producer with an open transaction is never removed.
 //!
@@ -17,6 +18,8 @@
 //! effects of all older ones must be stored.
 
 mod encoding;
+mod retries;
+mod sequence;
 
 use crate::bound::SizeLimit;
 use crate::payload::{Expired, LogStart};
@@ -25,134 +28,19 @@ use crate::transactions::Transactions;
 use dlog_core::batch::{BatchHeader, ProducerSequence};
 use dlog_core::compaction::CompactionState;
 use dlog_core::frame::EntryError;
-use dlog_core::limits::PRODUCER_WINDOW_BATCHES;
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::tier::TierState;
 use dlog_core::transaction::ProducerEpoch;
 use dlog_core::write::LogPoint;
 use dlog_core::{Frame, LogIndex, Offset, ProducerId};
-use std::collections::{BTreeMap, VecDeque};
-
-/// An appended batch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct KnownBatch {
-    first_sequence: i32,
-    last_sequence: i32,
-    pub(crate) base_offset: Offset,
-    pub(crate) last_offset: Offset,
-    pub(crate) index: LogIndex,
-}
-
-/// One producer: its epoch, and its last batches in order.
-///
-/// Invariant: 1 to [`PRODUCER_WINDOW_BATCHES`] batches, indexes and offsets rising.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Producer {
-    epoch: i16,
-    batches: VecDeque<KnownBatch>,
-}
-
-/// How a leader handles a batch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Decision {
-    /// The batch is the producer's next one.
-    Append,
-    /// The batch is a retry of this one.
-    Duplicate(KnownBatch),
-}
-
-/// Why a batch can't be appended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum SequenceError {
-    #[error(
-        "expected sequence {expected}, but the batch begins with {found}; batches before it are missing, or it is \
-         older than the last {PRODUCER_WINDOW_BATCHES}"
-    )]
-    OutOfOrder { expected: i32, found: i32 },
-    #[error("a newer instance of this producer has epoch {current}, the batch has {found}; close this producer")]
-    Epoch { current: i16, found: i16 },
-    #[error(
-        "the partition does not remember this producer, and the batch begins with sequence {found}; use a new epoch \
-         and begin with 0"
-    )]
-    Unknown { found: i32 },
-}
-
-impl SequenceError {
-    /// Whether the refusal of earlier batches explains the error.
-    pub(crate) fn follows_gap(self) -> bool {
-        match self {
-            // Sequences wrap around, so half of them count as later ones.
-            SequenceError::OutOfOrder { expected, found } => (found.wrapping_sub(expected) & i32::MAX) < i32::MAX / 2,
-            SequenceError::Unknown { .. } => true,
-            SequenceError::Epoch { .. } => false,
-        }
-    }
-}
-
-/// Decides whether a batch of `count` records is new, a retry or out of order.
-fn decide(known: Option<&Producer>, batch: ProducerSequence, count: u32) -> Result<Decision, SequenceError> {
-    let found = batch.base_sequence;
-    if mutants::is(Mutant::SequenceUnchecked) {
-        return Ok(Decision::Append);
-    }
-    let Some(producer) = known else {
-        return if found == 0 { Ok(Decision::Append) } else { Err(SequenceError::Unknown { found }) };
-    };
-    if batch.epoch < producer.epoch {
-        return Err(SequenceError::Epoch { current: producer.epoch, found: batch.epoch });
-    }
-    if batch.epoch > producer.epoch {
-        return if found == 0 { Ok(Decision::Append) } else { Err(SequenceError::OutOfOrder { expected: 0, found }) };
-    }
-    let last = last_sequence(found, count);
-    let same = |known: &&KnownBatch| known.first_sequence == found && known.last_sequence == last;
-    if let Some(original) = producer.batches.iter().rev().find(same) {
-        return Ok(Decision::Duplicate(*original));
-    }
-    let expected = producer.batches.back().map_or(0, |newest| ProducerSequence::advance(newest.last_sequence, 1));
-    if found == expected { Ok(Decision::Append) } else { Err(SequenceError::OutOfOrder { expected, found }) }
-}
-
-fn last_sequence(first: i32, count: u32) -> i32 {
-    ProducerSequence::advance(first, count.saturating_sub(1))
-}
-
-impl Producer {
-    /// The producer's state after its batch at `base_offset`, entry `index`, is appended.
-    fn with(
-        known: Option<&Producer>,
-        batch: ProducerSequence,
-        count: u32,
-        base_offset: Offset,
-        index: LogIndex,
-    ) -> Producer {
-        let mut producer = match known {
-            Some(producer) if producer.epoch == batch.epoch => producer.clone(),
-            _ => Producer { epoch: batch.epoch, batches: VecDeque::with_capacity(PRODUCER_WINDOW_BATCHES) },
-        };
-        if producer.batches.len() == PRODUCER_WINDOW_BATCHES {
-            producer.batches.pop_front();
-        }
-        producer.batches.push_back(KnownBatch {
-            first_sequence: batch.base_sequence,
-            last_sequence: last_sequence(batch.base_sequence, count),
-            base_offset,
-            last_offset: base_offset.plus(u64::from(count.saturating_sub(1))),
-            index,
-        });
-        producer
-    }
-
-    fn last_index(&self) -> LogIndex {
-        self.batches.back().map_or(LogIndex::ZERO, |batch| batch.index)
-    }
-}
+pub(crate) use retries::Retries;
+pub(crate) use sequence::{Decision, KnownBatch, SequenceError};
+use sequence::{Producer, decide};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The producers as of one log index.
 ///
-/// Invariant: `by_age` names each producer once, under the index of its last batch; at most `max`
-/// producers.
+/// Invariant: at most `max` producers, sorted by id, and no two with the same last index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ProducerTable {
     max: usize,
@@ -164,8 +52,8 @@ pub(crate) struct ProducerTable {
     /// The highest last index of all producers that were removed because the table was full; 0 if
     /// there is none.
     pushed_out: LogIndex,
-    producers: BTreeMap<ProducerId, Producer>,
-    by_age: BTreeMap<LogIndex, ProducerId>,
+    /// A tree and an index by age would take three times the memory. Only a new producer costs a scan.
+    producers: VecDeque<Producer>,
 }
 
 impl ProducerTable {
@@ -178,8 +66,7 @@ impl ProducerTable {
             tier: TierState::default(),
             bound: SizeLimit::default(),
             pushed_out: LogIndex::ZERO,
-            producers: BTreeMap::new(),
-            by_age: BTreeMap::new(),
+            producers: VecDeque::new(),
         }
     }
 
@@ -223,10 +110,15 @@ impl ProducerTable {
         self.pushed_out
     }
 
-    /// The producers whose last batch is at or below `through`, oldest first.
+    /// The producers whose last batch is at or below `through`, by id.
     pub(crate) fn silent(&self, through: LogIndex) -> Vec<Expired> {
-        let old = self.by_age.range(..=through).filter(|(_, id)| self.may_forget(**id));
-        old.map(|(last_index, id)| Expired { id: *id, last_index: *last_index }).collect()
+        let old =
+            self.producers.iter().filter(|producer| producer.last.index <= through && self.may_forget(producer.id));
+        old.map(|producer| Expired { id: producer.id, last_index: producer.last.index }).collect()
+    }
+
+    fn find(&self, id: ProducerId) -> Result<usize, usize> {
+        self.producers.binary_search_by_key(&id, |producer| producer.id)
     }
 
     fn may_forget(&self, producer: ProducerId) -> bool {
@@ -234,23 +126,20 @@ impl ProducerTable {
     }
 
     pub(crate) fn statuses(&self) -> Vec<ProducerStatus> {
-        let status = |(id, producer): (&ProducerId, &Producer)| {
-            let KnownBatch { last_sequence, last_offset, .. } = *producer.batches.back()?;
-            let open_from = self.transactions.open().get(id).map(|open| open.first);
-            let producer = ProducerEpoch { id: *id, epoch: producer.epoch };
-            Some(ProducerStatus { producer, last_sequence, last_offset, open_from })
+        let status = |&Producer { id, epoch, last, .. }: &Producer| ProducerStatus {
+            producer: ProducerEpoch { id, epoch },
+            last_sequence: last.last_sequence(),
+            last_offset: last.last_offset(),
+            open_from: self.transactions.open().get(&id).map(|open| open.first),
         };
-        self.producers.iter().filter_map(status).collect()
+        self.producers.iter().map(status).collect()
     }
 
     /// Applies a committed expiry. Producers that have appended another batch since stay.
     pub(crate) fn expire(&mut self, expired: &[Expired]) {
-        for producer in expired {
-            if self.by_age.get(&producer.last_index) == Some(&producer.id) {
-                self.by_age.remove(&producer.last_index);
-                self.producers.remove(&producer.id);
-            }
-        }
+        let expired = BTreeSet::from_iter(expired.iter().map(|producer| (producer.id, producer.last_index)));
+        self.producers.retain(|producer| !expired.contains(&(producer.id, producer.last.index)));
+        self.producers.shrink_to_fit();
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -268,21 +157,28 @@ impl ProducerTable {
             return self.transactions.end(header, bytes);
         }
         let Some(batch) = header.producer() else { return };
-        let known = self.producers.get(&batch.id);
-        if let Some(known) = known {
-            self.by_age.remove(&known.last_index());
+        let next = |known| Producer::with(known, batch, header.record_count, header.base_offset, index);
+        match self.find(batch.id) {
+            Ok(at) => self.producers[at] = next(Some(&self.producers[at])),
+            Err(at) => {
+                let new = next(None);
+                if self.producers.len() == self.producers.capacity() {
+                    // Doubling would leave up to half of the memory unused.
+                    self.producers.reserve_exact(self.producers.len() / 8 + 1);
+                }
+                self.producers.insert(at, new);
+            }
         }
-        let producer = Producer::with(known, batch, header.record_count, header.base_offset, index);
-        self.producers.insert(batch.id, producer);
-        self.by_age.insert(index, batch.id);
         self.forget_oldest();
     }
 
     fn forget_oldest(&mut self) {
         while self.producers.len() > self.max {
-            let Some((&last_index, &oldest)) = self.by_age.iter().find(|(_, id)| self.may_forget(**id)) else { break };
-            self.by_age.remove(&last_index);
-            self.producers.remove(&oldest);
+            let candidates = self.producers.iter().enumerate().filter(|(_, producer)| self.may_forget(producer.id));
+            let Some((last_index, at)) = candidates.map(|(at, producer)| (producer.last.index, at)).min() else {
+                break;
+            };
+            self.producers.remove(at);
             self.pushed_out = self.pushed_out.max(last_index);
         }
     }
@@ -351,12 +247,11 @@ impl Producers {
     pub(crate) fn silent(&self, through: LogIndex) -> Vec<Expired> {
         let mut silent = self.table.silent(through);
         silent.retain(|producer| !self.overlay.contains_key(&producer.id));
-        silent.sort_unstable_by_key(|producer| producer.id);
         silent
     }
 
     fn known(&self, id: ProducerId) -> Option<&Producer> {
-        self.overlay.get(&id).or_else(|| self.table.producers.get(&id))
+        self.overlay.get(&id).or_else(|| self.table.find(id).ok().map(|at| &self.table.producers[at]))
     }
 
     /// Decides whether a leader appends a batch of `count` records.
@@ -393,7 +288,7 @@ impl Producers {
     pub(crate) fn apply(&mut self, header: &BatchHeader, bytes: &[u8], index: LogIndex) {
         self.table.apply(header, bytes, index);
         let Some(batch) = header.producer() else { return };
-        if self.overlay.get(&batch.id).is_some_and(|producer| producer.last_index() <= index) {
+        if self.overlay.get(&batch.id).is_some_and(|producer| producer.last.index <= index) {
             self.overlay.remove(&batch.id);
         }
     }

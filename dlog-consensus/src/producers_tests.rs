@@ -93,7 +93,7 @@ fn the_oldest_is_forgotten_first() {
         let batch = sequence(id, 0, if at == 3 { 1 } else { 0 });
         table.apply(&header(batch, 1, Offset(at)), &[], LogIndex(at));
     }
-    let ids: Vec<i64> = table.producers.keys().map(|id| id.0).collect();
+    let ids: Vec<i64> = table.producers.iter().map(|producer| producer.id.0).collect();
     assert_eq!(ids, [6, 7]);
     assert_eq!(table.pushed_out(), LogIndex(2), "the last batch of producer 5");
     table.expire(&[Expired { id: ProducerId(7), last_index: LogIndex(3) }]);
@@ -119,7 +119,7 @@ proptest! {
         for (at, (id, epoch, first, count)) in batches.into_iter().enumerate() {
             table.apply(&header(sequence(id, epoch, first), count, offset), &[], LogIndex(at as u64 + 1));
             offset = offset.plus(u64::from(count));
-            prop_assert!(table.len() <= 4 && table.by_age.len() == table.len());
+            prop_assert!(table.len() <= 4 && table.producers.iter().is_sorted_by(|one, next| one.id < next.id));
         }
         prop_assert_eq!(ProducerTable::decode(&table.encode(), 4), Ok(table));
     }

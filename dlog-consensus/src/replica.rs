@@ -41,7 +41,7 @@ use crate::membership::Membership;
 use crate::message::{MessageKind, PeerMessage};
 use crate::options::ReplicaOptions;
 use crate::output::{Output, ReplicaProgress, Role};
-use crate::producers::{ProducerTable, Producers};
+use crate::producers::{ProducerTable, Producers, Retries};
 use crate::proposal::{PendingQueue, Reached};
 use crate::ready::Driver;
 use crate::repair::Repair;
@@ -116,8 +116,7 @@ pub struct Replica {
     dropped: Option<LogPoint>,
     driver: Driver,
     producers: Producers,
-    /// See [`Input::RetriesEnded`].
-    retries_ended: LogIndex,
+    retries: Retries,
     /// Snapshots that are being sent.
     sending: Sending,
     /// The state machine's state that is being sent to peers.
@@ -204,7 +203,7 @@ impl Replica {
             log: restored.state.log,
             replica: restored.state.replica,
             peers: Peers::new(options.election_ticks, options.heartbeat_ticks),
-            retries_ended: LogIndex::ZERO,
+            retries: Retries::new(commit.max(as_of)),
             options,
             membership,
             membership_index,
@@ -294,7 +293,7 @@ impl Replica {
             Input::Repaired { fault, result } => self.on_repaired(&fault, result),
             Input::ReadIndex { request } => self.on_read_index(request, out),
             Input::MoveLogStart { request, to } => self.move_log_start(now, request, to, out),
-            Input::RetriesEnded { through } => self.retries_ended = through,
+            Input::RetriesEnded { through } => self.retries.end(through),
             Input::ExpireProducers { through } => self.expire_producers(now, through, out),
             Input::CountBytes(counts) => self.counts_bytes = counts,
             Input::Measured { span, result } => self.on_measured(span, result),

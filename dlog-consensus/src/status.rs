@@ -52,6 +52,8 @@ pub struct Status {
     pub pending_requests: usize,
     /// The number of producers in the table.
     pub producers: usize,
+    /// False if the table has had to forget a producer that may still repeat a batch.
+    pub knows_who_retries: bool,
     /// When the oldest write was made that isn't durable yet.
     pub unpersisted_since: Option<MonotonicTime>,
     /// For how many ticks an entry of a leader has waited to be committed and durable, at least.

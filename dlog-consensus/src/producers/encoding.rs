@@ -1,6 +1,6 @@
 //! The producer table as protobuf, for checkpoints and snapshots.
 
-use super::{KnownBatch, Producer, ProducerTable, last_sequence};
+use super::{KnownBatch, Producer, ProducerTable};
 use crate::bound::{SizeLimit, SizeLimitProto};
 use crate::transactions::{Transactions, TransactionsProto};
 use bytes::Bytes;
@@ -10,7 +10,7 @@ use dlog_core::limits::PRODUCER_WINDOW_BATCHES;
 use dlog_core::tier::{TierState, TierStateProto};
 use dlog_core::{LogIndex, Offset, ProducerId};
 use prost::Message as _;
-use std::collections::VecDeque;
+use std::collections::BTreeSet;
 
 /// The version of the table's encoding.
 const TABLE_VERSION: u32 = 1;
@@ -84,14 +84,14 @@ impl ProducerTable {
     pub(crate) fn encode(&self) -> Bytes {
         let batch = |known: &KnownBatch| BatchProto {
             first_sequence: known.first_sequence,
-            count: known.last_offset.since(known.base_offset) as u32 + 1,
+            count: known.count,
             base_offset: known.base_offset.0,
             index: known.index.0,
         };
-        let producers = self.producers.iter().map(|(id, producer)| ProducerProto {
-            id: id.0,
+        let producers = self.producers.iter().map(|producer| ProducerProto {
+            id: producer.id.0,
             epoch: i32::from(producer.epoch),
-            batches: producer.batches.iter().map(batch).collect(),
+            batches: producer.batches().map(batch).collect(),
         });
         let (finished_pass, open_pass) = self.compaction.to_protos();
         let table = TableProto {
@@ -125,12 +125,14 @@ impl ProducerTable {
         table.tier = TierState::from_proto(proto.tier).map_err(TableError::Tier)?;
         table.bound =
             proto.bound.map(SizeLimit::from_proto).transpose().map_err(TableError::SizeLimit)?.unwrap_or_default();
+        let mut last_indexes = BTreeSet::new();
+        table.producers.reserve_exact(proto.producers.len());
         for encoded in proto.producers {
             let id = encoded.id;
             let producer = decode_producer(encoded).ok_or(TableError::Producer(id))?;
-            let age = table.by_age.insert(producer.last_index(), ProducerId(id));
-            if age.is_some() || table.producers.insert(ProducerId(id), producer).is_some() {
-                return Err(TableError::Producer(id));
+            match table.find(producer.id) {
+                Err(at) if last_indexes.insert(producer.last.index) => table.producers.insert(at, producer),
+                _ => return Err(TableError::Producer(id)),
             }
         }
         table.forget_oldest();
@@ -140,21 +142,22 @@ impl ProducerTable {
 
 fn decode_producer(proto: ProducerProto) -> Option<Producer> {
     let epoch = i16::try_from(proto.epoch).ok().filter(|epoch| *epoch >= 0 && proto.id >= 0)?;
-    let mut batches: VecDeque<KnownBatch> = VecDeque::new();
+    let mut batches: Vec<KnownBatch> = Vec::new();
     for batch in proto.batches {
         let last_offset = batch.base_offset.checked_add(u64::from(batch.count.checked_sub(1)?))?;
         let known = KnownBatch {
             first_sequence: batch.first_sequence,
-            last_sequence: last_sequence(batch.first_sequence, batch.count),
+            count: batch.count,
             base_offset: Offset(batch.base_offset),
-            last_offset: Offset(last_offset),
             index: LogIndex(batch.index),
         };
-        let rises = batches.back().is_none_or(|last| last.index < known.index && last.last_offset < known.base_offset);
+        let rises =
+            batches.last().is_none_or(|last| last.index < known.index && last.last_offset() < known.base_offset);
         if batch.first_sequence < 0 || last_offset > Offset::MAX.0 || !rises {
             return None;
         }
-        batches.push_back(known);
+        batches.push(known);
     }
-    (1..=PRODUCER_WINDOW_BATCHES).contains(&batches.len()).then_some(Producer { epoch, batches })
+    let (&last, earlier) = batches.split_last().filter(|_| batches.len() <= PRODUCER_WINDOW_BATCHES)?;
+    Some(Producer { id: ProducerId(proto.id), epoch, earlier: earlier.into(), last })
 }

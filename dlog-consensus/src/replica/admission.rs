@@ -224,7 +224,7 @@ impl Replica {
             return Ok(Admitted::Never { look_to });
         }
         if let Some(original) = original {
-            let (base_offset, last_offset) = (original.base_offset, original.last_offset);
+            let (base_offset, last_offset) = (original.base_offset, original.last_offset());
             let reply = Reply::Appended(Appended { base_offset, last_offset, duplicate: true });
             let at_once = mutants::is(Mutant::DuplicateAckedAtOnce);
             let index = if at_once { LogIndex::ZERO } else { original.index };
@@ -328,7 +328,7 @@ impl Replica {
         match self.producers.decide(sequence, header.record_count) {
             Ok(Decision::Append) => Ok(None),
             Ok(Decision::Duplicate(original)) => Ok(Some(original)),
-            Err(SequenceError::Unknown { .. }) if any_first_sequence && self.knows_who_retries() => Ok(None),
+            Err(SequenceError::Unknown { .. }) if any_first_sequence && self.is_no_retry(header) => Ok(None),
             Err(error) if error.follows_gap() => below_bound.clone().and(Err(sequence_error(sequence, error))),
             Err(error) => Err(sequence_error(sequence, error)),
         }

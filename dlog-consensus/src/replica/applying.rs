@@ -77,6 +77,9 @@ impl Replica {
             FrameKind::Records if is_news => {
                 let header = BatchHeader::decode(&frame.payload).map_err(|error| error.to_string())?;
                 self.producers.apply(&header, &frame.payload, frame.index);
+                if header.producer().is_some() {
+                    self.retries.note_batch(frame.index, header.base_timestamp);
+                }
                 self.producers.note_gap(frame);
             }
             FrameKind::LogStart => {

@@ -7,12 +7,18 @@
 use super::Replica;
 use crate::output::Output;
 use crate::payload::{EXPIRED_PRODUCERS_MAX, encode_expiry};
+use dlog_core::batch::BatchHeader;
 use dlog_core::{FrameKind, LogIndex, MonotonicTime};
 
 impl Replica {
     /// Whether the table has every producer that may still retry a batch.
     pub(super) fn knows_who_retries(&self) -> bool {
-        self.producers.table().pushed_out() <= self.retries_ended
+        self.retries.have_ended(self.producers.table().pushed_out())
+    }
+
+    /// Whether the batch of a producer that the table lacks can't be in the log already.
+    pub(super) fn is_no_retry(&self, header: &BatchHeader) -> bool {
+        self.retries.is_new(header.base_timestamp, self.producers.table().pushed_out())
     }
 
     /// A leader proposes to forget the producers whose last batch is at or below `through`.

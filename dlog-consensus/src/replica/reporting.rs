@@ -107,6 +107,7 @@ impl Replica {
             pinned_bytes: view.pinned_bytes(),
             pending_requests: self.pending.len() + self.early.len() + self.held.len() + self.reads.len(),
             producers: self.producers.table().len(),
+            knows_who_retries: self.knows_who_retries(),
             unpersisted_since: self.driver.writing_since(),
             waited_ticks: self.waited_ticks(),
             failed_fetches: self.failed_fetches,

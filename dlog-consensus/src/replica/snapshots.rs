@@ -189,6 +189,7 @@ impl Replica {
         self.membership = snapshot.membership;
         self.changes.wake();
         self.log_start = self.log_start.max(snapshot.log_start);
+        self.retries.note_snapshot(snapshot.as_of);
         self.producers.install(snapshot.table);
         (self.compaction_unsaid, self.tier_unsaid) = (true, true);
     }

@@ -6,6 +6,7 @@ mod damage;
 mod disks;
 pub mod fullness;
 pub mod mirrors;
+mod producers;
 pub mod stalls;
 mod tier;
 
@@ -41,6 +42,7 @@ pub fn health_issues(context: &NodeContext) -> Vec<NodeTrouble> {
     let all = all.chain(stalls::issues(context)).chain(lookups(context)).chain(mirrors::issues(context));
     let all = all.chain(damage::issues(context)).chain(lost(context)).chain(fullness::issues(context));
     let all = all.chain(super::queues::issues(context)).chain(addresses::issues(context)).chain(oversized(context));
+    let all = all.chain(producers::issue(context));
     all.chain(compaction(context)).chain(super::transactions::stuck(context)).chain(tier::issues(context)).collect()
 }
 
