@@ -57,6 +57,8 @@ struct Slot {
     commit_notice_at: Option<MonotonicTime>,
     /// Whether it was stepped since its status was last reported.
     stepped: bool,
+    /// The index of the producer table that storage has got last.
+    table_taken: Option<LogIndex>,
 }
 
 impl Slot {
@@ -70,6 +72,7 @@ impl Slot {
             heard: false,
             commit_notice_at: None,
             stepped: true,
+            table_taken: None,
         };
         place.rest(0, timers);
         place
@@ -393,6 +396,17 @@ impl Host {
             Some((replica.id(), index, bytes))
         };
         data.filter_map(table).collect()
+    }
+
+    /// Those of [`Host::producer_tables`] whose replicas have applied an entry since the last call.
+    pub fn take_changed_tables(&mut self) -> Vec<(ReplicaId, LogIndex, Bytes)> {
+        let changed = self.replicas.values_mut().filter(|slot| slot.table_taken != Some(slot.replica.table_index()));
+        let table = |slot: &mut Slot| {
+            let (index, bytes) = slot.replica.producer_table()?;
+            slot.table_taken = Some(index);
+            Some((slot.replica.id(), index, bytes))
+        };
+        changed.filter_map(table).collect()
     }
 
     /// The leaders that can hand over leadership: their logs have another voter.

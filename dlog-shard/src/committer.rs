@@ -7,6 +7,7 @@
 //! anything else. If a sync fails, the process ends, because the disk may have lost any unsynced byte.
 
 mod budget;
+mod checkpoints;
 mod held;
 mod options;
 mod pace;
@@ -17,6 +18,7 @@ use crate::room::Room;
 use crate::{Backlog, DiskLoad, Next, Work};
 use budget::Budget;
 pub use budget::BudgetOptions;
+use checkpoints::Checkpoints;
 use dlog_consensus::WriteId;
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::{MonotonicTime, ReplicaId, Space};
@@ -36,8 +38,7 @@ use std::time::Duration;
 const IDLE_BEFORE_SEAL: Duration = Duration::from_millis(10);
 /// The pause between two slices of a journal file that is prepared in idle time: some 20 MB/s.
 const PREPARE_EVERY: Duration = Duration::from_millis(12);
-/// After this long without a write, the committer makes a checkpoint if there were changes since
-/// the last one. An idle log then has nothing to replay, and its files have the commit index.
+/// After this long without a write, the committer puts the commit indexes on the disk.
 const IDLE_BEFORE_CHECKPOINT: Duration = Duration::from_millis(800);
 /// The interval at which an idle committer looks for maintenance work.
 const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -82,7 +83,7 @@ pub enum CommitterOutput {
     },
     /// A message to the flusher.
     Flush(FlusherMessage),
-    /// A checkpoint needs the producer tables of all replicas.
+    /// A checkpoint needs the producer tables that have changed.
     WantsProducers,
     /// The free room on the disk, for the replicas.
     Room(Space),
@@ -130,17 +131,6 @@ enum Group {
     Waits,
     /// The journal or the disk has no room.
     NoRoom,
-}
-
-/// Decides when to ask for a checkpoint.
-#[derive(Default)]
-struct Checkpoints {
-    /// A checkpoint was requested, or is being made.
-    asked: bool,
-    /// When the last checkpoint was finished or given up.
-    ended: Option<MonotonicTime>,
-    /// The last checkpoint was given up for lack of room.
-    failed: bool,
 }
 
 /// The journal of a shard, and the writes and requests that wait for it.
@@ -199,7 +189,7 @@ impl<D: Disk> Committer<D> {
             idle_since: None,
             dirty: false,
             flusher_stuck: false,
-            checkpoints: Checkpoints::default(),
+            checkpoints: Checkpoints::new(options.idle_checkpoint_rate),
             erase_at: None,
             pauses: false,
             waits: false,
@@ -362,18 +352,18 @@ impl<D: Disk> Committer<D> {
                 self.flusher_stuck = false;
                 self.room.written();
             }
-            FlusherReport::Checkpoint(need) => {
+            FlusherReport::Checkpoint(need, bytes) => {
                 // The checkpoint may free the journal file that writes wait for.
                 self.journal.free(need)?;
                 self.room.written();
-                self.checkpoints = Checkpoints { asked: false, ended: Some(now), failed: false };
+                self.checkpoints.note_end(now, bytes, false);
                 port.send(CommitterOutput::CheckpointMade);
             }
             FlusherReport::NoCheckpoint(error) => {
                 // An idle log needs a checkpoint only after a change.
                 self.dirty = true;
                 let failed = !self.room.relieve(&error)?;
-                self.checkpoints = Checkpoints { asked: false, ended: Some(now), failed };
+                self.checkpoints.note_end(now, 0, failed);
                 port.send(CommitterOutput::NoCheckpoint(error));
             }
             FlusherReport::Closed(segments) => self.close(segments)?,
@@ -439,6 +429,7 @@ impl<D: Disk> Committer<D> {
         }
         self.follow(group, now, port);
         if synced {
+            self.checkpoints.note_records(weight.bytes as u64);
             self.pace.note_group(weight.bytes, port.now().since(began));
             self.unsealed = true;
             port.send(CommitterOutput::Begins(Work::JournalFile));
@@ -501,10 +492,21 @@ impl<D: Disk> Committer<D> {
             self.make_ballast(now, false, port)?;
         }
         let at_rest = now.since(*self.idle_since.get_or_insert(now)) >= IDLE_BEFORE_CHECKPOINT;
-        if was_sealed && at_rest && !self.flusher_stuck && std::mem::take(&mut self.dirty) {
-            // Some commit indexes are only in memory. After a checkpoint, every node has the commit
-            // index of an idle log on disk, and the next start has nothing to replay.
+        if was_sealed && at_rest && !self.flusher_stuck && self.dirty {
+            self.rest(now, port)?;
+        }
+        Ok(())
+    }
+
+    /// Writes the commit indexes that are only in memory, so that every node has those of idle logs
+    /// on disk. After a checkpoint, the next start also has nothing to replay.
+    fn rest(&mut self, now: MonotonicTime, port: &mut impl CommitterPort) -> Result<(), StorageError> {
+        if self.checkpoints.allow_idle(now) {
+            self.dirty = false;
             self.ask_for_checkpoint(now, true, port);
+        } else if let Some(group) = StorageError::or_if_full(self.journal.record_commits(), None)? {
+            self.unsealed = true;
+            self.follow(group, now, port);
         }
         Ok(())
     }
@@ -525,7 +527,7 @@ impl<D: Disk> Committer<D> {
 
     /// Asks for a checkpoint if the journal needs one; with `urgent`, in any case.
     fn ask_for_checkpoint(&mut self, now: MonotonicTime, urgent: bool, port: &mut impl CommitterPort) {
-        let since = self.checkpoints.ended.map_or(Duration::MAX, |ended| now.since(ended));
+        let since = self.checkpoints.since_last(now);
         if self.checkpoints.asked || (self.checkpoints.failed && since < RETRY_CHECKPOINT) {
             return;
         }

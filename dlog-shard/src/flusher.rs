@@ -293,7 +293,7 @@ impl<D: Disk> Flusher<D> {
         port.send(FlusherOutput::Begins(if self.segments.owes_removal() { Work::Retention } else { Work::Checkpoint }));
         match self.segments.checkpoint_slice(1) {
             Ok(None) => {}
-            Ok(Some(need)) => report(FlusherReport::Checkpoint(need), port),
+            Ok(Some(need)) => report(FlusherReport::Checkpoint(need, self.segments.take_checkpoint_bytes()), port),
             Err(error) => give_up(error, port)?,
         }
         let starts = self.segments.take_local_starts();

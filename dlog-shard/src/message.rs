@@ -23,7 +23,7 @@ pub enum CommitterMessage {
         /// When they were written.
         since: MonotonicTime,
     },
-    /// The producer tables for a checkpoint. They include all earlier writes.
+    /// The changed producer tables, for a checkpoint. They include all earlier writes.
     Producers(Vec<ProducerTable>),
     /// A command for segments, which takes effect after all groups so far.
     Segments(SegmentCommand),
@@ -85,8 +85,9 @@ pub enum FlusherMessage {
 pub enum FlusherReport {
     /// The flusher has caught up. The committer may have waited for it.
     CaughtUp,
-    /// A checkpoint was made. The report names the journal files that are still needed.
-    Checkpoint(JournalNeed),
+    /// A checkpoint was made. The report names the journal files that are still needed, and the
+    /// bytes that it took.
+    Checkpoint(JournalNeed, u64),
     /// A checkpoint was given up for lack of room.
     NoCheckpoint(StorageError),
     /// The flusher can't write segments for lack of room. Their frames stay in the journal.

@@ -333,7 +333,7 @@ impl<C> Replicator<C> {
     pub fn take_producers(&mut self, now: MonotonicTime, send: &mut impl FnMut(ReplicatorOutput<C>)) {
         self.pass_proposals(now);
         self.carry_out(now, send);
-        send(ReplicatorOutput::Disk(CommitterMessage::Producers(self.host.producer_tables())));
+        send(ReplicatorOutput::Disk(CommitterMessage::Producers(self.host.take_changed_tables())));
     }
 
     /// Ends the last turn. The flusher closes next, so a later write could wait for it forever.

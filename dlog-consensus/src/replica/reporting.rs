@@ -145,10 +145,14 @@ impl Replica {
     /// start looks for membership changes only after the table's entry. The entry is committed. It
     /// is durable here, unless it comes from a snapshot: then this log may end before it.
     pub fn producer_table(&self) -> Option<(LogIndex, Bytes)> {
-        let known = if mutants::is(Mutant::StateOfApplied) { LogIndex::ZERO } else { self.as_of };
-        let as_of = self.driver.storage().view.applied().max(known);
         let durable = !self.driver.is_installing() && !self.driver.is_writing_membership();
-        (durable && !self.log.has_state()).then(|| (as_of, self.producers.table().encode()))
+        (durable && !self.log.has_state()).then(|| (self.table_index(), self.producers.table().encode()))
+    }
+
+    /// The last entry that the producer table includes.
+    pub(crate) fn table_index(&self) -> LogIndex {
+        let known = if mutants::is(Mutant::StateOfApplied) { LogIndex::ZERO } else { self.as_of };
+        self.driver.storage().view.applied().max(known)
     }
 
     /// Deletes the replica, which the catalogue has removed as of the group 0 index `ended`. All

@@ -22,6 +22,8 @@ pub struct CommitterOptions {
     /// While files below log starts wait for it, a checkpoint is made this often though no other
     /// reason asks for one.
     pub removal_every: Duration,
+    /// The bytes a second that the checkpoints of an idle shard take on average.
+    pub idle_checkpoint_rate: u64,
     /// How long after a start the node begins to make ballast. Other work comes first.
     pub ballast_after: Duration,
     /// How long after a compaction the journal's files are replaced, since they may hold removed
@@ -42,6 +44,7 @@ impl Default for CommitterOptions {
             held_for: Duration::from_millis(200),
             slice_bytes: 256 << 10,
             removal_every: Duration::from_secs(5),
+            idle_checkpoint_rate: 4 << 10,
             ballast_after: Duration::from_secs(5),
             erase_after: Duration::from_secs(300),
             budget: BudgetOptions::new(1, false),

@@ -78,7 +78,8 @@ impl<D: Disk> LogReader<D> {
     }
 
     fn find(&self, name: SegmentName) -> Option<SegmentView<D>> {
-        self.shared.view().segments_from(|_| false).find(|at| at.segment.name() == name).cloned()
+        let is_before = |at: &SegmentView<D>| at.segment.name().first_index < name.first_index;
+        self.shared.view().segments_from(is_before).find(|at| at.segment.name() == name).cloned()
     }
 
     fn examine(&self, at: &SegmentView<D>, pace: &mut dyn FnMut(u64) -> bool) -> Result<Vec<Fault>, StorageError> {

@@ -15,7 +15,7 @@ const REMOVE_TRIES: usize = 3;
 /// The files that [`set_aside`] left in a log's folder.
 pub(crate) struct Stays {
     /// The names of all these files.
-    pub(crate) names: Vec<String>,
+    pub(crate) names: BTreeSet<String>,
     /// Segments and indexes before the local start. The given state doesn't name them, but an older
     /// checkpoint may.
     pub(crate) before_start: Vec<String>,

@@ -73,10 +73,7 @@ impl<D: Disk> SegmentSide<D> {
     ) -> Result<(), StorageError> {
         self.usable()?;
         self.making = None;
-        self.apply_pending()?;
-        // The journal's side has stopped writing to these segments, and all its frames are adopted.
-        let released = self.replicas.iter_mut().filter(|(replica, _)| !direct.contains(replica));
-        released.filter_map(|(_, known)| known.log.as_mut()).for_each(Log::release);
+        // The tables come only once, so they are kept even if this checkpoint finds no room.
         for (replica, index, table) in tables {
             // A table that is older than the replica's current one is skipped. This happens after a
             // snapshot was installed.
@@ -85,10 +82,19 @@ impl<D: Disk> SegmentSide<D> {
                 known.table = Some((index, table));
             }
         }
+        self.apply_pending()?;
+        // The journal's side has stopped writing to these segments, and all its frames are adopted.
+        let released = self.replicas.iter_mut().filter(|(replica, _)| !direct.contains(replica));
+        released.filter_map(|(_, known)| known.log.as_mut()).for_each(Log::release);
         let is_large = |known: &Replica<D>| known.table.as_ref().is_some_and(|(_, t)| t.len() > self.table_bytes_max);
         let large = self.replicas.iter().filter(|(_, known)| is_large(known)).map(|(replica, _)| *replica).collect();
         self.making = Some(Making { large, captured: None });
         Ok(())
+    }
+
+    /// The bytes of the checkpoints and producer tables that were written since the last call.
+    pub fn take_checkpoint_bytes(&mut self) -> u64 {
+        std::mem::take(&mut self.checkpoint_bytes)
     }
 
     /// Whether a checkpoint is being made.
@@ -151,6 +157,7 @@ impl<D: Disk> SegmentSide<D> {
         let dir = self.paths.replica(known.meta.state.log, replica);
         let stored = producers::store_for_checkpoint(&self.disk, &dir, replica, *index, table);
         stored.map_err(|error| self.poison.judge(error))?;
+        self.checkpoint_bytes += table.len() as u64;
         (known.table, known.has_files) = (None, true);
         Ok(())
     }
@@ -180,6 +187,7 @@ impl<D: Disk> SegmentSide<D> {
         let bytes = checkpoint.encode(self.identity.cluster, self.identity.shard);
         let written = write_slot(&self.disk, &self.paths.dir, target, &bytes);
         written.map_err(|error| self.poison.judge(error))?;
+        self.checkpoint_bytes += bytes.len() as u64;
         self.sequence = checkpoint.sequence;
         self.slots.set(target, checkpoint.sequence, checkpoint.position.generation);
         self.checkpoints_since_start += 1;

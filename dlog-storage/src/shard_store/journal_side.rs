@@ -11,8 +11,8 @@ use crate::error::StorageError;
 use crate::journal::{GroupFailure, GroupWeight, Journal, JournalPosition, weight};
 use crate::recovery::replica_meta::ReplicaMeta;
 use crate::recovery::{ShardPaths, Slots};
-use dlog_core::limits::{CHECKPOINT_LOGS_PER_FILE, CHECKPOINT_SPARE_FILES};
-use dlog_core::write::{ReplicaWrite, WriteOp};
+use dlog_core::limits::{CHECKPOINT_LOGS_PER_FILE, CHECKPOINT_SPARE_FILES, JOURNAL_GROUP_BYTES_TARGET};
+use dlog_core::write::{ReplicaState, ReplicaWrite, WriteOp};
 use dlog_core::{Frame, FrameKind, GroupNumber, LogId, LogIndex, ReplicaId};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -100,6 +100,8 @@ pub struct JournalSide<D: Disk> {
     need: JournalNeed,
     /// The replicas with new frames since the last checkpoint. The next one must sync their logs.
     appended: BTreeSet<ReplicaId>,
+    /// The replicas whose commit indexes may be only in memory.
+    unrecorded: BTreeSet<ReplicaId>,
     direct_write: DirectWriter<D>,
     poison: Poison,
 }
@@ -113,8 +115,8 @@ impl<D: Disk> JournalSide<D> {
         (metas, tombstones): (BTreeMap<ReplicaId, ReplicaMeta>, BTreeMap<ReplicaId, Tombstone>),
         need: JournalNeed,
     ) -> JournalSide<D> {
-        let (appended, poison) = (BTreeSet::new(), Poison::default());
-        JournalSide { disk, paths, journal, metas, tombstones, need, appended, direct_write, poison }
+        let (appended, unrecorded, poison) = Default::default();
+        JournalSide { disk, paths, journal, metas, tombstones, need, appended, unrecorded, direct_write, poison }
     }
 
     /// Makes all of `writes` durable in one group, with one write and one sync. After an error they
@@ -146,6 +148,12 @@ impl<D: Disk> JournalSide<D> {
         let group = DurableGroup { writes: std::mem::take(writes), position: self.journal.position(), direct };
         group.created().for_each(|replica| self.direct_write.created(replica, group.position.number));
         self.appended.extend(group.appended());
+        for write in &group.writes {
+            match write.ops.is_empty() {
+                true => self.unrecorded.insert(write.replica),
+                false => self.unrecorded.remove(&write.replica),
+            };
+        }
         for (replica, meta) in metas {
             match meta.deleted {
                 Some(until) => {
@@ -157,6 +165,26 @@ impl<D: Disk> JournalSide<D> {
             }
         }
         Ok(group)
+    }
+
+    /// Makes the commit indexes durable that no record has carried. `None` if there are none, or the
+    /// journal is short of room, which a checkpoint ends.
+    ///
+    /// # Errors
+    /// The same as for [`JournalSide::commit_from`].
+    pub fn record_commits(&mut self) -> Result<Option<DurableGroup>, StorageError> {
+        // Every record has the commit index, and a repeated hard state changes nothing else.
+        let write = |replica: &ReplicaId| {
+            let ReplicaState { log, commit, term, vote, .. } = self.metas.get(replica)?.state;
+            Some(ReplicaWrite { log, replica: *replica, commit, ops: vec![WriteOp::HardState { term, vote }] })
+        };
+        let mut writes = Vec::from_iter(self.unrecorded.iter().filter_map(write));
+        if writes.is_empty() {
+            return Ok(None);
+        }
+        let (count, weight) = self.next_group(writes.iter().map(GroupWeight::of), JOURNAL_GROUP_BYTES_TARGET);
+        writes.truncate(count);
+        self.journal.has_room(weight.journal_bytes()).then(|| self.commit_from(&mut writes)).transpose()
     }
 
     /// Writes producer tables durably to their files, before the group refers to them.

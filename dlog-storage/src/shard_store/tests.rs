@@ -82,6 +82,22 @@ pub(super) fn create_op(start: LogPoint) -> WriteOp {
     WriteOp::Create(Create { intent: LogIndex(1), membership: Bytes::from_static(b"first"), start })
 }
 
+#[test]
+fn a_recorded_commit_index_outlives_a_power_loss_without_a_checkpoint() {
+    for records in [false, true] {
+        let disk = SimDisk::with_seed(1);
+        let (mut store, _) = open(&disk);
+        let append = WriteOp::Append(vec![frame(LogId(1), LogPoint::default(), 1, vec![7])]);
+        store.commit(vec![write(id(1), 0, vec![create_op(LogPoint::default()), append])]).expect("durable");
+        store.note_commit(id(1), LogIndex(1)).expect("noted");
+        if records {
+            assert_eq!([(); 2].map(|()| store.journal.record_commits().expect("durable").is_some()), [true, false]);
+        }
+        disk.crash();
+        assert_eq!(open(&disk).1[0].state.commit, LogIndex(records.into()));
+    }
+}
+
 /// Draws operations that a correct consensus machine might ask for.
 struct Driver {
     random: fastrand::Rng,

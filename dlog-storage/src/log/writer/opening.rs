@@ -12,6 +12,7 @@ use crate::log::view::{SegmentView, Shared, View};
 use dlog_core::compaction::CompactionState;
 use dlog_core::tier::TierState;
 use dlog_core::write::LogPoint;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 impl<D: Disk> Log<D> {
@@ -106,7 +107,7 @@ impl<D: Disk> Log<D> {
 
     /// Lists missing files, reads the times of the others, and opens the last segment if it is
     /// active.
-    fn find_damage(&mut self, present: &[String]) -> Result<(), StorageError> {
+    fn find_damage(&mut self, present: &BTreeSet<String>) -> Result<(), StorageError> {
         for live in &mut self.segments {
             let path = live.at.segment.path();
             if !present.contains(&live.at.segment.name().file()) {

@@ -229,7 +229,7 @@ impl<D: Disk> Log<D> {
                 continue;
             }
             quarantine::remove_gently(&self.shared.disk, &retired.path)?;
-            bytes += self.retired.remove(at).bytes;
+            bytes += self.retired.swap_remove(at).bytes;
             self.names_unsynced = true;
             self.shared.close_recent();
         }

@@ -22,6 +22,7 @@ const COMMITTER: CommitterOptions = CommitterOptions {
     held_for: Duration::from_millis(50),
     slice_bytes: 64 << 10,
     removal_every: Duration::ZERO,
+    idle_checkpoint_rate: 32,
     ballast_after: Duration::ZERO,
     erase_after: Duration::from_secs(1),
     budget: BudgetOptions {
