@@ -10,6 +10,7 @@
 //! `docs/developers/decisions/0028-memory-of-clients.md` has the reasons.
 
 mod arriving;
+pub mod budget;
 pub mod heavy;
 pub mod parts;
 mod pool;
@@ -19,6 +20,7 @@ mod reservation;
 mod tests;
 
 pub use arriving::Arriving;
+pub use budget::Budget;
 pub use pool::Pool;
 pub use reservation::{Deadlines, NoMemory, Reservation, TooSlow};
 

@@ -99,6 +99,7 @@ families! {
     KAFKA_ERRORS = Counter "dlog_kafka_errors", "Errors returned to Kafka clients, by request type and Kafka error name.";
 
     IN_FLIGHT = Gauge "dlog_produce_in_flight_bytes", "Bytes of produce requests that wait for their acks.";
+    MEMORY_BUDGET = Gauge "dlog_memory_budget_bytes", "The memory for which caches and pools are sized: --memory, or the limit of the process.";
     CLIENT_MEMORY = Gauge "dlog_client_memory_bytes", "Memory that is reserved for the requests and answers of clients, by pool.";
     CLIENT_MEMORY_WAITERS = Gauge "dlog_client_memory_waiters", "Requests that wait for memory, by pool.";
     ADMITTED = Gauge "dlog_shard_admitted_bytes", "Bytes of producers' batches between admission and reply.";

@@ -34,7 +34,6 @@ use crate::state::groups::Groups;
 use crate::state::ids::Ids;
 use anyhow::Context;
 use dlog_core::NodeId;
-use dlog_memory::Memory;
 use dlog_metrics::Metrics;
 use dlog_replication::{Catalogue, PeerTable};
 use dlog_storage::directory::boots;
@@ -87,7 +86,7 @@ impl Starting {
     /// Why the node can't start, and what to do.
     pub fn new(config: NodeConfig, metrics: Metrics) -> anyhow::Result<Starting> {
         config.validate()?;
-        crate::base::limits::warn_if_limited();
+        crate::base::limits::warn_if_limited(config.memory);
         let (lock, auth) =
             (prepare(&config)?, Auth::new(config.certificates.clone(), config.oidc.clone(), config.user_rules.clone()));
         Ok(Starting {
@@ -135,7 +134,7 @@ impl Starting {
         let (known, (registered_sender, registered)) = (catalogue.clone(), watch::channel(false));
         let context = Arc::new(NodeContext {
             group_zero: GroupZero::new(identity.node, Arc::clone(&replicas), Arc::clone(&peers), known, applied),
-            memory: Arc::new(Memory::new(config.shards.into())),
+            memory: Arc::new(config.memory.pools(identity.shards)),
             config,
             clock,
             clock_agreement,

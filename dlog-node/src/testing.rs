@@ -148,6 +148,7 @@ pub fn config(data_dir: &Path) -> NodeConfig {
         disk_stall: DISK_STALL,
         transaction_timeout_max: crate::base::config::TRANSACTION_TIMEOUT_MAX,
         expiry_check_interval: crate::base::config::EXPIRY_CHECK_INTERVAL,
+        memory: dlog_memory::Budget::new(u64::MAX),
         kafka_members: crate::base::config::KAFKA_MEMBERS,
         tier: None,
         oidc: None,

@@ -107,6 +107,7 @@ fn queues(samples: &mut Samples, context: &NodeContext, outboxes: &Outboxes) {
         samples.whole(families::CONSUME_STREAMS, (limits::CONSUME_STREAMS_MAX - consumers.available_permits()) as u64);
     }
     samples.whole(families::IN_FLIGHT, context.shards.iter().map(|shard| shard.inbox.admitted_bytes() as u64).sum());
+    samples.whole(families::MEMORY_BUDGET, context.config.memory.bytes());
     for (name, pool) in context.memory.pools() {
         samples.labelled(families::CLIENT_MEMORY, "pool", name.to_owned(), pool.used() as u64);
         samples.labelled(families::CLIENT_MEMORY_WAITERS, "pool", name.to_owned(), pool.waiting() as u64);

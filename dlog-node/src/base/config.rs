@@ -45,6 +45,7 @@ pub struct NodeConfig {
     pub cluster_name: String,
     /// Only for a new data directory.
     pub shards: u16,
+    pub memory: dlog_memory::Budget,
     /// If set, topics are created on first use with this many partitions. 0 is the cluster's default.
     pub auto_create_topics: Option<u32>,
     /// The topics that must exist before the node is ready, with their partitions. 0 is the default.

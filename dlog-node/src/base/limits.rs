@@ -3,6 +3,7 @@
 
 use anyhow::anyhow;
 use dlog_core::{Inodes, units};
+use dlog_memory::Budget;
 use rustix::process::{Resource, getrlimit};
 use std::path::Path;
 use std::sync::RwLock;
@@ -42,7 +43,7 @@ pub fn check_threads(shards: u16, for_sockets: usize) -> anyhow::Result<()> {
 }
 
 /// Logs the limits at which the system would end the node.
-pub(crate) fn warn_if_limited() {
+pub(crate) fn warn_if_limited(budget: Budget) {
     let limits = [
         (Resource::As, "address space, in bytes", "`ulimit -v`, LimitAS="),
         (Resource::Data, "memory, in bytes", "`ulimit -d`, LimitDATA="),
@@ -57,8 +58,9 @@ pub(crate) fn warn_if_limited() {
             );
         }
     }
-    if let Some(limit) = memory_of_cgroup().filter(|limit| *limit < MEMORY_BYTES_MIN) {
-        let [limit, wanted] = units::show_bytes_distinct([limit, MEMORY_BYTES_MIN]);
+    let wanted = budget.bytes().max(MEMORY_BYTES_MIN);
+    if let Some(limit) = memory_of_cgroup().filter(|limit| *limit < wanted) {
+        let [limit, wanted] = units::show_bytes_distinct([limit, wanted]);
         tracing::warn!(
             limit,
             wanted,
@@ -67,10 +69,33 @@ pub(crate) fn warn_if_limited() {
     }
 }
 
+/// The memory that this process can have: the limit of its cgroup, or else the machine's.
+pub fn memory_of_process() -> u64 {
+    memory_of_cgroup().into_iter().chain(memory_of_machine()).min().unwrap_or(u64::MAX)
+}
+
+fn memory_of_machine() -> Option<u64> {
+    let text = std::fs::read_to_string("/proc/meminfo").ok()?;
+    let total = text.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
+    total.split_whitespace().next()?.parse::<u64>().ok()?.checked_mul(1024)
+}
+
 fn memory_of_cgroup() -> Option<u64> {
-    let groups = std::fs::read_to_string("/proc/self/cgroup").ok()?;
-    let own = Path::new("/sys/fs/cgroup").join(groups.lines().find_map(|line| line.strip_prefix("0::/"))?);
-    own.ancestors().filter_map(|dir| std::fs::read_to_string(dir.join("memory.max")).ok()?.trim().parse().ok()).min()
+    least_limit(&std::fs::read_to_string("/proc/self/cgroup").ok()?, Path::new("/sys/fs/cgroup"))
+}
+
+/// The least limit of these cgroups and their parents, of either version. A container may see its own
+/// group as the root.
+fn least_limit(groups: &str, root: &Path) -> Option<u64> {
+    let limit_of = |line: &str| {
+        let (controllers, group) = line.split_once(':')?.1.split_once(":/")?;
+        let names: &[&str] =
+            if controllers.is_empty() { &["memory.max", "memory.high"] } else { &["memory.limit_in_bytes"] };
+        let dirs = Path::new(group).ancestors().map(|group| root.join(controllers).join(group));
+        let files = dirs.flat_map(|dir| names.iter().map(move |name| dir.join(name)));
+        files.filter_map(|file| std::fs::read_to_string(file).ok()?.trim().parse().ok()).min()
+    };
+    groups.lines().filter_map(limit_of).min()
 }
 
 /// The inodes of the file system that holds `dir`; `None` if it has no fixed number.
@@ -82,4 +107,26 @@ pub(crate) fn inodes(dir: &Path) -> Option<Inodes> {
 /// How many more replicas have inodes there, above the reserve.
 pub(crate) fn room_for_replicas(dir: &Path) -> Option<u64> {
     inodes(dir).map(|inodes| inodes.free.saturating_sub(inodes.reserve) / INODES_PER_REPLICA)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_limit_of_memory_is_the_least_of_all_parents_in_either_version() {
+        let root = tempfile::tempdir().expect("a folder");
+        for (file, text) in
+            [("pod/memory.max", "900\n"), ("pod/node/memory.max", "max\n"), ("memory/memory.limit_in_bytes", "700\n")]
+        {
+            let file = root.path().join(file);
+            std::fs::create_dir_all(file.parent().expect("a folder")).expect("made");
+            std::fs::write(file, text).expect("written");
+        }
+        for (groups, limit) in
+            [("0::/pod/node", Some(900)), ("0::/", None), ("5:cpu:/pod\n4:memory:/docker/1\n0::/", Some(700))]
+        {
+            assert_eq!(least_limit(groups, root.path()), limit, "{groups}");
+        }
+    }
 }

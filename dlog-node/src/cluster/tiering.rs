@@ -44,7 +44,8 @@ struct Keepers {
 
 pub async fn run(context: Arc<NodeContext>) {
     let (Some(remote), Some(config)) = (context.replicas.tier.remote().cloned(), &context.config.tier) else { return };
-    let (delete_delay, turns) = (config.delete_delay, Semaphore::new(ROUNDS_AT_ONCE));
+    let delete_delay = config.delete_delay;
+    let turns = Semaphore::new(ROUNDS_AT_ONCE.min(context.config.memory.uploads_max()));
     let keepers = Arc::new(Keepers { context, remote, delete_delay, turns });
     let mut kept: BTreeSet<ReplicaId> = BTreeSet::new();
     loop {

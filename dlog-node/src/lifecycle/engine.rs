@@ -127,7 +127,8 @@ pub fn start(
     let (outboxes, space) = (Arc::<Outboxes>::default(), space_of(config, identity));
     let trash = Trash::open(disk.clone(), space.ample_from().saturating_mul(2));
     let trash = Background::spawn("dlog-trash", move |stop| trash.run(&stop))?;
-    let (inboxes, queues): (Vec<Inbox>, Vec<_>) = (0..identity.shards).map(|_| Inbox::new()).unzip();
+    let memory = config.memory.of_shard(identity.shards);
+    let (inboxes, queues): (Vec<Inbox>, Vec<_>) = (0..identity.shards).map(|_| Inbox::sized(memory.received)).unzip();
     let (disk_senders, disk_queues): (Vec<_>, Vec<_>) = (0..identity.shards).map(|_| mpsc::channel()).unzip();
     let group_zero = group_zero_replica(identity.node);
     let database = open_state(config, identity, disk)?;
@@ -159,6 +160,7 @@ pub fn start(
         synced: &synced,
         states: found,
         space,
+        memory,
         stall: config.disk_stall,
     };
     let mut shards = Vec::new();

@@ -192,6 +192,7 @@ pub struct Inbox {
     woken: Arc<Notify>,
     admitted: Arc<AtomicUsize>,
     received: Arc<ReceivedBytes>,
+    received_max: usize,
     readers: Arc<AtomicUsize>,
 }
 
@@ -206,11 +207,16 @@ impl Drop for Awaiting {
 }
 
 impl Inbox {
-    /// A new queue, with its sender and its receiver.
+    #[cfg(any(test, feature = "testing"))]
     pub fn new() -> (Inbox, mpsc::UnboundedReceiver<ShardMessage>) {
+        Inbox::sized(limits::SHARD_INBOX_BYTES_MAX)
+    }
+
+    /// A new queue, with its sender and its receiver. Peers wait while `received_max` bytes aren't durable.
+    pub fn sized(received_max: usize) -> (Inbox, mpsc::UnboundedReceiver<ShardMessage>) {
         let (sender, receiver) = mpsc::unbounded_channel();
         let (woken, admitted, received, readers) = Default::default();
-        (Inbox { sender, woken, admitted, received, readers }, receiver)
+        (Inbox { sender, woken, admitted, received, received_max, readers }, receiver)
     }
 
     /// Queues a message. `false` if the thread has ended.
@@ -262,7 +268,7 @@ impl Inbox {
     pub async fn send_peers(&self, messages: FromPeers) -> bool {
         loop {
             let freed = self.received.freed.notified();
-            if self.received.bytes.load(Ordering::Relaxed) < limits::SHARD_INBOX_BYTES_MAX {
+            if self.received.bytes.load(Ordering::Relaxed) < self.received_max {
                 break;
             }
             freed.await;

@@ -22,9 +22,9 @@ use crate::shard::replicas::{ReplicaProgress, Replicas};
 use crate::shard::synced::SyncedGroups;
 use anyhow::Context;
 use dlog_consensus::{DamagedReplica, Host};
-use dlog_core::limits::SEGMENTS_BEHIND_BYTES_MAX;
 use dlog_core::write::RestoredReplica;
 use dlog_core::{LogId, ReplicaId, ShardId};
+use dlog_memory::budget::ShardShare;
 use dlog_metrics::Metrics;
 use dlog_replication::reconcile::LocalReplica;
 use dlog_shard::{
@@ -63,6 +63,7 @@ pub struct Plan<'a> {
     pub states: StatesFound,
     /// The options of the disk's reserve.
     pub space: SpaceOptions,
+    pub memory: ShardShare,
     /// The limits after which a disk counts as stuck or broken.
     pub stall: StallBounds,
 }
@@ -110,8 +111,9 @@ pub fn start_shard(
     // At most half of the open files may belong to unsynced logs, so that the others can be closed
     // without a sync.
     let unsynced_logs = plan.disk.open_max() / 2 / usize::from(plan.identity.shards);
-    let (store, restored) = open_store(plan.disk, identity, StoreOptions { unsynced_logs, ..StoreOptions::default() })
-        .with_context(|| format!("shard {number} can't be opened"))?;
+    let options = StoreOptions { unsynced_logs, tail_cache_bytes: plan.memory.cache, ..StoreOptions::default() };
+    let (store, restored) =
+        open_store(plan.disk, identity, options).with_context(|| format!("shard {number} can't be opened"))?;
     let keeper = SpaceKeeper::open(plan.disk.clone(), identity.shard, plan.space)?;
     inbox.send(ShardMessage::Space(keeper.space()));
     plan.synced.begin(identity.shard, store.last_group());
@@ -166,7 +168,7 @@ fn start_store(
     queue: mpsc::Receiver<CommitterMessage>,
 ) -> anyhow::Result<JoinHandle<()>> {
     let (journal, segments) = store.split();
-    let (backlog, now) = (Arc::new(Backlog::new(SEGMENTS_BEHIND_BYTES_MAX)), plan.clock.now());
+    let (backlog, now) = (Arc::new(Backlog::new(plan.memory.unwritten)), plan.clock.now());
     let (segment_sender, segment_queue) = mpsc::channel();
     let flusher = Flusher::new(segments, Arc::clone(&backlog), now, wall_clock());
     let stalls = StallWatch::default();
@@ -185,7 +187,8 @@ fn start_store(
         }
     })?;
     let budget = BudgetOptions::new(plan.identity.shards, plan.disk.journal_dir().is_some());
-    let committer = Committer::new((journal, keeper), backlog, CommitterOptions { budget, ..Default::default() }, now);
+    let options = CommitterOptions { budget, held_bytes_max: plan.memory.unwritten / 2, ..Default::default() };
+    let committer = Committer::new((journal, keeper), backlog, options, now);
     let channels = CommitterChannels {
         stalls,
         inbox: handle.inbox.clone(),

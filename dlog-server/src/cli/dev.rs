@@ -84,6 +84,7 @@ impl DevArgs {
             disk_stall: dlog_node::base::config::DISK_STALL,
             transaction_timeout_max: dlog_node::base::config::TRANSACTION_TIMEOUT_MAX,
             expiry_check_interval: dlog_node::base::config::EXPIRY_CHECK_INTERVAL,
+            memory: dlog_memory::Budget::new(dlog_node::base::limits::memory_of_process() / u64::from(self.nodes)),
             kafka_members: dlog_node::base::config::KAFKA_MEMBERS,
             file_handles: process::max_fds().unwrap_or(u64::MAX) / u64::from(self.nodes),
             tier: tier.clone(),

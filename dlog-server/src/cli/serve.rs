@@ -26,10 +26,11 @@ pub fn run(args: ServeArgs) -> anyhow::Result<Exit> {
 
 fn serve(args: ServeArgs) -> anyhow::Result<Exit> {
     let config = args.into_config().map_err(|error| ExitError::usage(format!("{error:#}")))?;
-    dlog_node::base::limits::check_threads(config.node.shards, socket_threads())?;
+    let threads = socket_threads().min(config.node.memory.socket_threads_max());
+    dlog_node::base::limits::check_threads(config.node.shards, threads)?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
-        .worker_threads(socket_threads())
+        .worker_threads(threads)
         .thread_name("dlog-io")
         .build()
         .context("can't start the runtime")?;

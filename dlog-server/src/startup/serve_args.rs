@@ -10,6 +10,7 @@ mod dev;
 pub mod file;
 mod network;
 mod oidc;
+mod size;
 pub mod tier;
 mod topics;
 
@@ -78,9 +79,14 @@ pub struct ServeArgs {
     /// Name of the cluster, shown by `dlog cluster status`
     #[arg(long, env = "DLOG_CLUSTER_NAME", value_name = "NAME")]
     pub cluster_name: Option<String>,
-    /// Number of shards for a new data directory [default: one per four cores, at least one]
+    /// Number of shards for a new data directory [default: one per four cores, as far as memory and
+    /// the journals' disk allow]
     #[arg(long, env = "DLOG_SHARDS", value_name = "N", value_parser = parse_shards)]
     pub shards: Option<u16>,
+    /// Memory that the node may use, which sizes its caches and pools [default: the limit of its
+    /// cgroup, or the machine's memory]
+    #[arg(long, env = "DLOG_MEMORY", value_name = "SIZE", value_parser = size::parse_memory)]
+    pub memory: Option<u64>,
     /// TOML file with these settings; flags and environment variables override it
     #[arg(long, env = "DLOG_CONFIG", value_name = "FILE")]
     pub config: Option<PathBuf>,
@@ -178,6 +184,7 @@ impl ServeArgs {
         );
         let user_rules =
             self.certificate_rules.as_deref().map(UserRules::parse).transpose().context("--certificate-rules")?;
+        let (memory, shards) = (self.budget(), self.shards_in(&data_dir));
         let config = NodeConfig {
             user_rules: user_rules.unwrap_or_default(),
             oidc: self.oidc.into_config(certificates.is_some())?,
@@ -193,7 +200,8 @@ impl ServeArgs {
             join,
             rack: self.rack.unwrap_or_default(),
             cluster_name: self.cluster_name.unwrap_or_default(),
-            shards: self.shards.unwrap_or_else(default_shards),
+            shards,
+            memory,
             auto_create_topics: self.auto_create_topics.unwrap_or(false).then_some(0),
             topic_defaults: self.topic_defaults,
             create_topics: self.create_topics.unwrap_or_default(),
@@ -209,14 +217,9 @@ impl ServeArgs {
             expiry_check_interval: parsed("--expiry-check-interval", self.expiry_check_interval, units::duration)?
                 .unwrap_or(EXPIRY_CHECK_INTERVAL),
             kafka_members: member_times(self.kafka_heartbeat_interval, self.kafka_session_timeout)?,
-            disk_stall: StallBounds {
-                stuck_after: parsed("--disk-stuck-after", self.disk_stuck_after, units::duration)?
-                    .unwrap_or(DISK_STALL.stuck_after),
-                hopeless_after: parsed("--disk-exit-after", self.disk_exit_after, units::duration)?
-                    .unwrap_or(DISK_STALL.hopeless_after),
-            },
+            disk_stall: stall_bounds(self.disk_stuck_after, self.disk_exit_after)?,
             file_handles: process::max_fds().unwrap_or(u64::MAX),
-            tier: self.tier.into_config()?,
+            tier: self.tier.into_config_within(memory)?,
         };
         config.validate()?;
         let http = HttpConfig {
@@ -240,9 +243,11 @@ fn parsed<T>(flag: &str, text: Option<String>, parse: fn(&str) -> Result<T, Stri
     value.transpose()
 }
 
-fn default_shards() -> u16 {
-    let cores = std::thread::available_parallelism().map_or(1, |n| n.get());
-    u16::try_from(cores / 4).unwrap_or(SHARDS_MAX).clamp(1, SHARDS_MAX)
+fn stall_bounds(stuck: Option<String>, exit: Option<String>) -> anyhow::Result<StallBounds> {
+    Ok(StallBounds {
+        stuck_after: parsed("--disk-stuck-after", stuck, units::duration)?.unwrap_or(DISK_STALL.stuck_after),
+        hopeless_after: parsed("--disk-exit-after", exit, units::duration)?.unwrap_or(DISK_STALL.hopeless_after),
+    })
 }
 
 fn member_times(interval: Option<String>, session: Option<String>) -> anyhow::Result<MemberTimes> {

@@ -18,7 +18,7 @@ pub struct TierArgs {
     /// of this instance or pod (machine) [default: env]
     #[arg(long, env = "DLOG_TIER_CREDENTIALS", value_name = "env|machine")]
     tier_credentials: Option<Credentials>,
-    /// Memory for reads from the store, from 32MiB to 64GiB [default: 256MiB]
+    /// Memory for reads from the store, from 32MiB to 64GiB [default: 256MiB, at most an eighth of --memory]
     #[arg(long, env = "DLOG_TIER_CACHE", value_name = "SIZE")]
     tier_cache: Option<String>,
     /// Bytes per second that a node uploads to the store at most, and the same for its reads; at
@@ -32,6 +32,12 @@ pub struct TierArgs {
 }
 
 impl TierArgs {
+    /// As [`TierArgs::into_config`], with a default cache that fits a node's memory.
+    pub(super) fn into_config_within(self, memory: dlog_memory::Budget) -> anyhow::Result<Option<TierConfig>> {
+        let most = if self.tier_cache.is_some() { u64::MAX } else { memory.tier_cache_max() };
+        Ok(self.into_config()?.map(|config| TierConfig { cache_bytes: config.cache_bytes.min(most), ..config }))
+    }
+
     /// Takes the missing settings from `other`.
     pub fn or(self, other: TierArgs) -> TierArgs {
         TierArgs {

@@ -1,0 +1,93 @@
+//! [`Budget`]: divides a node's memory among its caches, queues and pools.
+//!
+//! Each part has the size that serves it best, or its share of the budget if that is less. The shares
+//! add up to about two thirds. The rest is for the program, its partitions, and work of a fixed size.
+//! No share refuses anything: a larger frame passes a cache, and is alone in a queue.
+
+use crate::Memory;
+use dlog_core::limits::{self, MIB};
+
+/// A smaller budget is divided like this one, since the fixed parts don't shrink.
+pub const BYTES_MIN: u64 = 256 * MIB as u64;
+/// The memory with which a shard has its whole cache.
+const BYTES_PER_SHARD: usize = 512 * MIB;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Budget {
+    bytes: usize,
+}
+
+/// The bytes of one shard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ShardShare {
+    /// The newest frames, for readers.
+    pub cache: usize,
+    /// Frames from other nodes that aren't durable yet.
+    pub received: usize,
+    /// Durable frames that aren't in their segments yet.
+    pub unwritten: usize,
+}
+
+impl Budget {
+    pub fn new(bytes: u64) -> Budget {
+        Budget { bytes: usize::try_from(bytes.max(BYTES_MIN)).unwrap_or(usize::MAX) }
+    }
+
+    pub fn bytes(self) -> u64 {
+        self.bytes as u64
+    }
+
+    /// The most shards for a new data directory.
+    pub fn shards_max(self) -> usize {
+        self.one_for_each(BYTES_PER_SHARD)
+    }
+
+    /// The most threads for sockets. The allocator keeps freed memory for each of them.
+    pub fn socket_threads_max(self) -> usize {
+        self.one_for_each(256 * MIB)
+    }
+
+    /// The share of each of so many shards.
+    pub fn of_shard(self, shards: u16) -> ShardShare {
+        let bytes = self.bytes / usize::from(shards);
+        ShardShare {
+            cache: limits::TAIL_CACHE_BYTES.min(bytes / 8),
+            received: limits::SHARD_INBOX_BYTES_MAX.min(bytes / 16),
+            unwritten: limits::SEGMENTS_BEHIND_BYTES_MAX.min(bytes / 16),
+        }
+    }
+
+    /// The pools for clients. They are never smaller than those of one shard, which take every request.
+    pub fn pools(self, shards: u16) -> Memory {
+        Memory::new(self.one_for_each(2 * BYTES_PER_SHARD).min(shards.into()))
+    }
+
+    /// The most bytes for reads from the object store, unless the operator has chosen them.
+    pub fn tier_cache_max(self) -> u64 {
+        self.bytes() / 8
+    }
+
+    /// The most uploads at once. Each takes up to 64 MiB.
+    pub fn uploads_max(self) -> usize {
+        self.one_for_each(16 * 64 * MIB)
+    }
+
+    fn one_for_each(self, bytes: usize) -> usize {
+        (self.bytes / bytes).max(1)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shards_share_a_quarter_however_many_they_are() {
+        for (bytes, shards) in [(512 * MIB, 1), (1024 * MIB, 16), (1024 * MIB, 64), (8192 * MIB, 16)] {
+            let ShardShare { cache, received, unwritten } = Budget::new(bytes as u64).of_shard(shards);
+            assert_eq!((cache + received + unwritten) * usize::from(shards), bytes / 4);
+        }
+        assert_eq!(Budget::new(u64::MAX).of_shard(64).cache, limits::TAIL_CACHE_BYTES);
+        assert_eq!(Budget::new(1), Budget::new(BYTES_MIN));
+    }
+}
