@@ -1,15 +1,11 @@
-//! The committed offsets of groups. They are only in the state store, and expire after [`KEPT`].
+//! The committed offsets of groups. They are only in the state store; `coordinator/expiry.rs` deletes them.
 
-use crate::changes::Change;
 use crate::machine::StateView;
 use crate::request::{CommittedOffset, Partition};
-use crate::state::{OFFSETS, decode_offset, encode_offset, group_of, offset_key, offsets_prefix, partition_of};
-use dlog_core::{PartitionIndex, TopicId};
+use crate::state::{GROUPS, GroupValue, OFFSETS, decode_offset, group_of, offset_key, offsets_prefix, partition_of};
+use dlog_core::PartitionIndex;
+use prost::Message as _;
 use std::collections::BTreeSet;
-use std::time::Duration;
-
-/// How long a group without members keeps its committed offsets: longer than a holiday weekend.
-pub const KEPT: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// The bit in a partition's number that makes it a mark's. No partition has so high a number.
 const MARK: u32 = 1 << 31;
@@ -37,7 +33,7 @@ pub(crate) fn read(state: &impl StateView, group: &str, of: Option<&[Partition]>
     }
 }
 
-fn all(state: &impl StateView, group: &str) -> Vec<(Partition, CommittedOffset)> {
+pub(crate) fn all(state: &impl StateView, group: &str) -> Vec<(Partition, CommittedOffset)> {
     let entries = state.scan(&offsets_prefix(group)).into_iter();
     entries.filter_map(|(key, value)| Some((partition_of(&key)?, decode_offset(&value)?))).collect()
 }
@@ -54,30 +50,11 @@ pub fn of_all_groups(state: &impl StateView) -> Vec<(String, Partition, Committe
     state.scan(OFFSETS).iter().filter_map(known).collect()
 }
 
-/// Deletes the committed offsets of deleted topics, and all that are older than [`KEPT`] in a group
-/// that has been empty since `empty_since_ms`. Returns whether any is left.
-pub(crate) fn expire(
-    state: &impl StateView,
-    group: &str,
-    (wall_ms, empty_since_ms): (i64, Option<i64>),
-    exists: &impl Fn(TopicId) -> bool,
-    changes: &mut Vec<Change>,
-) -> bool {
-    let kept_ms = KEPT.as_millis() as i64;
-    let mut is_left = false;
-    for (partition, position) in all(state, group) {
-        // Clients outside the group can commit while it is empty.
-        let is_old = empty_since_ms.is_some_and(|since| wall_ms - since.max(position.at_ms) >= kept_ms);
-        if is_old || !exists(partition.0) {
-            changes.push((offset_key(group, partition), None));
-            continue;
-        }
-        is_left = true;
-        if empty_since_ms.is_some() && position.at_ms > wall_ms {
-            // A clock was ahead, and the offset would stay for as much longer.
-            let position = CommittedOffset { at_ms: wall_ms, ..position };
-            changes.push((offset_key(group, partition), Some(encode_offset(&position))));
-        }
-    }
-    is_left
+/// When each group's last member left. That says nothing of a group that has members now.
+pub fn empty_since_ms(state: &impl StateView) -> Vec<(String, i64)> {
+    let of_group = |(key, value): (bytes::Bytes, bytes::Bytes)| {
+        let group = GroupValue::decode(value).ok().filter(|group| group.members.is_empty())?;
+        Some((String::from_utf8_lossy(&key[GROUPS.len()..]).into_owned(), group.empty_since_ms))
+    };
+    state.scan(GROUPS).into_iter().filter_map(of_group).collect()
 }

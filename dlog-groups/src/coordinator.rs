@@ -1,5 +1,6 @@
 //! [`Coordinator`]: all groups and transactional ids of one log.
 
+mod expiry;
 mod offsets;
 mod queueing;
 mod sharing;
@@ -7,7 +8,7 @@ mod sharing;
 use crate::changes::Change;
 use crate::error::GroupError;
 use crate::group::{Answers, Caller, Group, SOLE_READER};
-use crate::machine::{Machine, Now, StateView};
+use crate::machine::{Environment, Machine, Now, StateView};
 use crate::queue::{self, Queue};
 use crate::request::{
     Answer, CONSUMER, Join, Leaver, Listed, Membership, NAME_BYTES_MAX, Outcome, Partition, PhaseName, Request,
@@ -17,7 +18,7 @@ use crate::staging::Staging;
 use crate::state::{GROUPS, GroupValue, group_key, offset_key, offsets_prefix};
 use crate::subscription;
 use crate::transactions::{self, Transactions};
-use dlog_core::{MonotonicTime, TopicId};
+use dlog_core::MonotonicTime;
 use prost::Message as _;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -192,28 +193,10 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
         }
     }
 
-    fn expire(&mut self, now: Now, state: &impl StateView, exists: impl Fn(TopicId) -> bool, outcome: &mut Outcome<C>) {
+    fn expire(&mut self, now: Now, node: &impl Environment, outcome: &mut Outcome<C>) {
         self.resume_queues(now, outcome);
-        self.expire_queues(now, state, &exists, outcome);
-        let classic = self.groups.iter().map(|(name, group)| (name.clone(), group.empty_since_ms()));
-        let groups = Vec::from_iter(classic.chain(self.shared.keys().map(|name| (name.clone(), None))));
-        for (name, empty_since_ms) in groups {
-            // The state lacks what this step has committed, so a new commit would look old.
-            if empty_since_ms.is_some() && (self.touched.contains(&name) || self.staging.has(&name)) {
-                continue;
-            }
-            if empty_since_ms.is_some_and(|since| since > now.wall_ms)
-                && let Some(group) = self.touch(&name)
-            {
-                group.set_empty_since(now.wall_ms);
-            }
-            let times = (now.wall_ms, empty_since_ms);
-            let is_left = crate::committed_offsets::expire(state, &name, times, &exists, &mut outcome.changes);
-            let kept_ms = crate::committed_offsets::KEPT.as_millis() as i64;
-            if !is_left && empty_since_ms.is_some_and(|since| now.wall_ms - since >= kept_ms) {
-                self.forget(&name, &mut outcome.changes);
-            }
-        }
+        self.drop_deleted_topics(now, |topic| node.topic_exists(topic), outcome);
+        self.expire_groups(now, node, outcome);
     }
 
     fn next_step(&self) -> Option<MonotonicTime> {

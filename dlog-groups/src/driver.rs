@@ -15,13 +15,14 @@
 //! [`Driver::poll`] and carries out the [`Action`] that it returns.
 
 use crate::changes::{self, Change};
-use crate::machine::{Machine, Now, Outcome, StateView};
+pub use crate::machine::Environment;
+use crate::machine::{Machine, Now, Outcome};
 use crate::message::Message;
 use bytes::Bytes;
 use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_core::limits::COMMAND_BYTES_MAX;
 use dlog_core::mutants::{self, Mutant};
-use dlog_core::{LogIndex, MonotonicTime, Term, TopicId};
+use dlog_core::{LogIndex, MonotonicTime, Term};
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -55,22 +56,6 @@ pub struct ReplicaStatus {
     pub leads: Option<Term>,
     /// The last entry whose changes are in the state.
     pub applied: LogIndex,
-}
-
-/// What a step may look up on its node.
-pub trait Environment {
-    /// The state of this node's replica.
-    fn state(&self) -> &impl StateView;
-    /// False only if the topic is known to be deleted.
-    fn topic_exists(&self, topic: TopicId) -> bool;
-    /// Whether every node can read the dead jobs of queues.
-    fn allows_dead_jobs(&self) -> bool {
-        true
-    }
-    /// Whether every node stores the ends of long locks.
-    fn allows_lock_ends(&self) -> bool {
-        true
-    }
 }
 
 /// What the shell has to do. After all but [`Action::Wait`], it polls again at once.
@@ -361,7 +346,7 @@ impl<M: Machine> Leader<M> {
         if now.monotonic >= *expire_at {
             *expire_at = now.monotonic.plus(options.expire_every);
             if now.is_wall_trusted {
-                machine.expire(now, node.state(), |topic| node.topic_exists(topic), &mut outcome);
+                machine.expire(now, node, &mut outcome);
             }
         }
         machine.finish(now, &mut outcome);

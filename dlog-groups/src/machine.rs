@@ -47,6 +47,30 @@ pub trait StateView {
     fn scan(&self, prefix: &[u8]) -> Vec<(Bytes, Bytes)>;
 }
 
+/// What a step may look up on its node.
+pub trait Environment {
+    /// The state of this node's replica.
+    fn state(&self) -> &impl StateView;
+    /// False only if the topic is known to be deleted.
+    fn topic_exists(&self, topic: TopicId) -> bool;
+    /// `None` if this node doesn't know the topic.
+    fn topic_name(&self, _topic: TopicId) -> Option<String> {
+        None
+    }
+    /// How long offsets are kept that no member reads.
+    fn offsets_retention(&self) -> Duration {
+        Duration::from_hours(7 * 24)
+    }
+    /// Whether every node can read the dead jobs of queues.
+    fn allows_dead_jobs(&self) -> bool {
+        true
+    }
+    /// Whether every node stores the ends of long locks.
+    fn allows_lock_ends(&self) -> bool {
+        true
+    }
+}
+
 /// The result of a step. The answers may be sent once the changes are committed.
 pub struct Outcome<C, A> {
     /// The changes of the state, in the order in which they apply.
@@ -102,15 +126,9 @@ pub trait Machine: Sized {
         outcome: &mut Outcome<Self::Caller, Self::Answer>,
     );
 
-    /// Deletes what is too old, or belongs to a topic for which `exists` is false. It is called
+    /// Deletes what is too old, or belongs to a deleted topic. It is called
     /// only while the wall clock can be trusted.
-    fn expire(
-        &mut self,
-        now: Now,
-        state: &impl StateView,
-        exists: impl Fn(TopicId) -> bool,
-        outcome: &mut Outcome<Self::Caller, Self::Answer>,
-    );
+    fn expire(&mut self, now: Now, node: &impl Environment, outcome: &mut Outcome<Self::Caller, Self::Answer>);
 
     /// Ends a step: applies the timeouts, and adds the remaining changes to the outcome.
     fn finish(&mut self, now: Now, outcome: &mut Outcome<Self::Caller, Self::Answer>);

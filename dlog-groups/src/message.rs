@@ -17,6 +17,8 @@ pub enum Message {
     Decided(Decision),
     /// The result comes back as [`crate::queue::Request::Buried`].
     Bury(Box<Burial>),
+    /// For the node's log: a group has lost its offsets in these topics.
+    Expired { group: String, topics: Vec<String> },
     /// For the node's log: jobs that are finished without an accept or a copy.
     GivenUp { queue: String, span: Span, fate: Fate },
 }

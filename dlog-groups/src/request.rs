@@ -174,9 +174,20 @@ pub struct CommittedOffset {
     pub metadata: String,
     /// When it was committed, in milliseconds since the Unix epoch. The coordinator sets it.
     pub at_ms: i64,
+    /// How long its client wants it kept, in place of the cluster's setting.
+    pub retention_ms: Option<u64>,
+    /// Since when the group's members have been seen to read only other topics. The coordinator sets it.
+    pub left_ms: Option<i64>,
 }
 
 impl CommittedOffset {
+    /// When it expires, if its group stays as it is. `empty_since_ms` is `None` for a group with members.
+    pub fn expires_ms(&self, empty_since_ms: Option<i64>, retention: Duration) -> Option<i64> {
+        // Clients outside the group can commit while it is empty.
+        let since = empty_since_ms.or(self.left_ms)?.max(self.at_ms);
+        Some(since.saturating_add_unsigned(self.retention_ms.unwrap_or(retention.as_millis() as u64)))
+    }
+
     /// The next offset to read. `None` for a negative one, which Kafka's clients commit to reset a
     /// partition: it counts as not committed.
     pub fn next_offset(&self) -> Option<Offset> {

@@ -81,6 +81,11 @@ struct OffsetValue {
     metadata: String,
     #[prost(int64, tag = "4")]
     at_ms: i64,
+    /// Earlier versions ignore this field and the next.
+    #[prost(uint64, optional, tag = "5")]
+    retention_ms: Option<u64>,
+    #[prost(int64, optional, tag = "6")]
+    left_ms: Option<i64>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -159,13 +164,13 @@ pub(crate) fn decode_staged<'a>(key: &'a [u8], value: &[u8]) -> Option<(&'a str,
 }
 
 pub(crate) fn encode_offset(position: &CommittedOffset) -> Vec<u8> {
-    let CommittedOffset { offset, epoch, metadata, at_ms } = position.clone();
-    OffsetValue { offset, epoch, metadata, at_ms }.encode_to_vec()
+    let CommittedOffset { offset, epoch, metadata, at_ms, retention_ms, left_ms } = position.clone();
+    OffsetValue { offset, epoch, metadata, at_ms, retention_ms, left_ms }.encode_to_vec()
 }
 
 pub(crate) fn decode_offset(value: &[u8]) -> Option<CommittedOffset> {
-    let OffsetValue { offset, epoch, metadata, at_ms } = OffsetValue::decode(value).ok()?;
-    Some(CommittedOffset { offset, epoch, metadata, at_ms })
+    let OffsetValue { offset, epoch, metadata, at_ms, retention_ms, left_ms } = OffsetValue::decode(value).ok()?;
+    Some(CommittedOffset { offset, epoch, metadata, at_ms, retention_ms, left_ms })
 }
 
 #[cfg(test)]
@@ -179,7 +184,14 @@ mod tests {
         assert_eq!((group_of(&key), partition_of(&key)), (Some("g"), Some(partition)));
         assert_eq!(group_of(&key[..11]), None);
         assert!(key.starts_with(&offsets_prefix("g")) && !key.starts_with(&offsets_prefix("")));
-        let position = CommittedOffset { offset: 9, epoch: -1, metadata: "m".to_owned(), at_ms: 5 };
+        let position = CommittedOffset {
+            offset: 9,
+            epoch: -1,
+            metadata: "m".to_owned(),
+            at_ms: 5,
+            retention_ms: Some(6),
+            left_ms: Some(7),
+        };
         assert_eq!(decode_offset(&encode_offset(&position)), Some(position));
     }
 }

@@ -84,6 +84,8 @@ families! {
     CONSUME_STREAMS = Gauge "dlog_consume_streams", "Consume streams open now.";
     GROUP_LAG_RECORDS = Gauge "dlog_group_lag_records", "Records that a consumer group has yet to read in a topic, as its coordinator last measured.";
     GROUP_LAG_SECONDS = Gauge "dlog_group_lag_seconds", "Age of the oldest batch that a consumer group has yet to read in a topic.";
+    GROUP_LAGS_UNKNOWN = Gauge "dlog_group_lags_unknown", "Lags of a group in a topic that have no series, because a partition did not answer.";
+    GROUP_LAGS_UNLISTED = Gauge "dlog_group_lags_unlisted", "Lags and queues that have no series, because the node has too many.";
     GROUP_LOST = Gauge "dlog_group_lost_records", "Records of a topic that were deleted before a consumer group read them.";
     QUEUE_JOBS = Gauge "dlog_queue_jobs", "Jobs of a queue, by state: ready, locked, delayed, dying, dead or lost.";
     QUEUE_DEAD_KEPT = Gauge "dlog_queue_dead_jobs_kept", "Dead jobs that a queue keeps itself, and that can be retried.";

@@ -158,16 +158,9 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
     }
 
     /// Drops the state in deleted topics. Nothing of a queue expires for its age.
-    pub(super) fn expire_queues(
-        &mut self,
-        now: Now,
-        state: &impl StateView,
-        exists: &impl Fn(TopicId) -> bool,
-        outcome: &mut Outcome<C>,
-    ) {
-        for (name, queue) in &mut self.queues {
+    pub(super) fn drop_deleted_topics(&mut self, now: Now, exists: impl Fn(TopicId) -> bool, outcome: &mut Outcome<C>) {
+        for queue in self.queues.values_mut() {
             queue.drop_topics(&mut turn(now, outcome), |topic| !exists(topic));
-            committed_offsets::expire(state, name, (now.wall_ms, None), exists, &mut outcome.changes);
         }
     }
 

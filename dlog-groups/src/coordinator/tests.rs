@@ -13,7 +13,7 @@ mod transactions;
 use super::*;
 use crate::request::{Commit, CommittedOffset, Joined, Leaver, Sync};
 use bytes::Bytes;
-use dlog_core::PartitionIndex;
+use dlog_core::{PartitionIndex, TopicId};
 use std::cell::RefCell;
 use std::rc::Rc;
 
@@ -28,6 +28,28 @@ impl StateView for Map {
     fn scan(&self, prefix: &[u8]) -> Vec<(Bytes, Bytes)> {
         let from = self.0.range(prefix.to_vec()..).take_while(|(key, _)| key.starts_with(prefix));
         from.map(|(key, value)| (Bytes::from(key.clone()), Bytes::from(value.clone()))).collect()
+    }
+}
+
+const KEPT_MS: i64 = 7 * 86_400_000;
+
+/// Its topics are named by their ids.
+struct Node<'a> {
+    state: &'a Map,
+    exists: bool,
+}
+
+impl Environment for Node<'_> {
+    fn state(&self) -> &impl StateView {
+        self.state
+    }
+
+    fn topic_exists(&self, _: TopicId) -> bool {
+        self.exists
+    }
+
+    fn topic_name(&self, topic: TopicId) -> Option<String> {
+        Some(topic.0.to_string())
     }
 }
 
@@ -387,13 +409,13 @@ fn what_nobody_reads_any_more_is_forgotten() {
     for (days, exists, left) in [(6, true, 2), (1, true, 0)] {
         world.now.wall_ms += days * day;
         let mut outcome = Outcome::default();
-        world.coordinator.expire(world.now, &world.state, |_| exists, &mut outcome);
+        world.coordinator.expire(world.now, &Node { state: &world.state, exists }, &mut outcome);
         world.keep(outcome);
         assert_eq!(world.state.0.len(), left);
     }
     world.commit(outside("g"), 1).expect("kept");
     let mut outcome = Outcome::default();
-    world.coordinator.expire(world.now, &world.state, |_| false, &mut outcome);
+    world.coordinator.expire(world.now, &Node { state: &world.state, exists: false }, &mut outcome);
     world.keep(outcome);
     assert_eq!(world.state.0.len(), 1, "the topic is gone, and its position");
 }
@@ -413,11 +435,11 @@ fn a_position_does_not_expire_in_the_step_that_commits_it() {
     let mut world = World::new();
     for _ in 0..2 {
         let mut outcome = step_with_commit(&mut world);
-        world.coordinator.expire(world.now, &world.state, |_| true, &mut outcome);
+        world.coordinator.expire(world.now, &Node { state: &world.state, exists: true }, &mut outcome);
         world.coordinator.finish(world.now, &mut outcome);
         world.keep(outcome);
         assert_eq!(world.state.0.len(), 2, "the group and its position");
-        world.now.wall_ms += crate::committed_offsets::KEPT.as_millis() as i64;
+        world.now.wall_ms += KEPT_MS;
     }
 }
 

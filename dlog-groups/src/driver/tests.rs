@@ -1,6 +1,8 @@
 //! Tests the driver's protocol with a small key-value machine. The tests play the replica.
 
 use super::*;
+use crate::machine::StateView;
+use dlog_core::TopicId;
 use dlog_core::error::Stage;
 use std::collections::BTreeMap;
 
@@ -51,8 +53,8 @@ impl Machine for Store {
         outcome.answers.push((caller, answer));
     }
 
-    fn expire(&mut self, _: Now, state: &impl StateView, exists: impl Fn(TopicId) -> bool, outcome: &mut StoreOutcome) {
-        let gone = state.scan(b"").into_iter().filter(|(key, _)| !exists(TopicId(key[0].into())));
+    fn expire(&mut self, _: Now, node: &impl Environment, outcome: &mut StoreOutcome) {
+        let gone = node.state().scan(b"").into_iter().filter(|(key, _)| !node.topic_exists(TopicId(key[0].into())));
         outcome.changes.extend(gone.map(|(key, _)| (key.to_vec(), None)));
     }
 

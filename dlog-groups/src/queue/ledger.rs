@@ -65,7 +65,13 @@ impl Ledger {
 
     fn save_start(&mut self, step: &mut Step<'_>, metadata: String) {
         self.saved.1 = self.start();
-        let start = CommittedOffset { offset: self.saved.1 as i64, epoch: -1, metadata, at_ms: step.now.wall_ms };
+        let start = CommittedOffset {
+            offset: self.saved.1 as i64,
+            epoch: -1,
+            metadata,
+            at_ms: step.now.wall_ms,
+            ..Default::default()
+        };
         step.changes.push((offset_key(step.queue, self.runs.partition), Some(encode_offset(&start))));
     }
 

@@ -27,12 +27,13 @@ type Offsets<'a> = Vec<(&'a str, Vec<(i32, CommittedOffset)>)>;
 
 /// The [`Offsets`] of either request. Their types differ, but have the same fields.
 macro_rules! offsets {
-    ($request:ident) => {
+    ($request:ident, $retention_ms:expr) => {
         Vec::from_iter($request.topics.iter().map(|topic| {
             let partitions = topic.partitions.iter().map(|one| {
                 let metadata = one.committed_metadata.as_ref().map(StrBytes::to_string).unwrap_or_default();
                 let (offset, epoch) = (one.committed_offset, one.committed_leader_epoch);
-                (one.partition_index, CommittedOffset { offset, epoch, metadata, at_ms: 0 })
+                let retention_ms = $retention_ms;
+                (one.partition_index, CommittedOffset { offset, epoch, metadata, retention_ms, ..Default::default() })
             });
             (topic.name.as_str(), partitions.collect())
         }))
@@ -46,7 +47,9 @@ pub async fn commit(broker: &Broker, request: OffsetCommitRequest) -> OffsetComm
         member: request.member_id.to_string(),
         instance: request.group_instance_id.as_ref().map(StrBytes::to_string),
     };
-    let mut results = store(broker, ApiKey::OffsetCommit, from, offsets!(request), Request::Commit).await.into_iter();
+    // Only versions 2 to 4 have the field. A client that has left it at 0 doesn't want its offsets deleted.
+    let offsets = offsets!(request, u64::try_from(request.retention_time_ms).ok().filter(|ms| *ms > 0));
+    let mut results = store(broker, ApiKey::OffsetCommit, from, offsets, Request::Commit).await.into_iter();
     let topics = request.topics.into_iter().map(|topic| {
         let partitions = topic.partitions.iter().zip(&mut results).map(|(requested, result)| {
             let response = OffsetCommitResponsePartition::default().with_partition_index(requested.partition_index);
@@ -72,7 +75,7 @@ pub async fn stage(broker: &Broker, request: TxnOffsetCommitRequest, version: i1
         connected: (version < REGISTERS_SINCE).then(|| broker.age.accepted(broker.context())),
     };
     let results = match transactions::check_id(broker, Operation::Write, id).await {
-        Ok(()) => store(broker, key, from, offsets!(request), stage).await,
+        Ok(()) => store(broker, key, from, offsets!(request, None), stage).await,
         Err(error) => {
             broker.count_error(key, error.code());
             vec![Err(error); request.topics.iter().map(|topic| topic.partitions.len()).sum()]

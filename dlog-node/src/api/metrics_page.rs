@@ -131,15 +131,24 @@ fn queues(samples: &mut Samples, context: &NodeContext, outboxes: &Outboxes) {
 
 fn groups(samples: &mut Samples, context: &NodeContext) {
     let (lags, now_ms) = (context.groups.lags(), wall_clock().0);
-    let mut largest: Vec<_> = lags.iter().collect();
-    largest.sort_by_key(|lag| std::cmp::Reverse((lag.lost, lag.records)));
-    for lag in largest.into_iter().take(GROUP_LAGS_MAX) {
+    for lag in lags.iter().take(GROUP_LAGS_MAX) {
         let labels = || vec![("group", lag.group.clone()), ("topic", lag.topic.clone())];
-        let seconds = lag.since_ms.map_or(0.0, |since| (now_ms - since).max(0) as f64 / 1000.0);
+        // An unknown number has no sample.
+        if !lag.is_partial || lag.lost > 0 {
+            samples.add(families::GROUP_LOST, labels(), Value::Whole(lag.lost));
+        }
+        if lag.is_partial {
+            continue;
+        }
         samples.add(families::GROUP_LAG_RECORDS, labels(), Value::Whole(lag.records));
-        samples.add(families::GROUP_LAG_SECONDS, labels(), Value::Real(seconds));
-        samples.add(families::GROUP_LOST, labels(), Value::Whole(lag.lost));
+        if lag.since_ms.is_some() || !lag.lacks_time {
+            let seconds = lag.since_ms.map_or(0.0, |since| (now_ms - since).max(0) as f64 / 1000.0);
+            samples.add(families::GROUP_LAG_SECONDS, labels(), Value::Real(seconds));
+        }
     }
+    let unlisted = [lags.len(), context.groups.queues().len()].map(|count| count.saturating_sub(GROUP_LAGS_MAX) as u64);
+    samples.whole(families::GROUP_LAGS_UNLISTED, unlisted.iter().sum());
+    samples.whole(families::GROUP_LAGS_UNKNOWN, lags.iter().filter(|lag| lag.is_partial).count() as u64);
     jobs(samples, context);
     for (result, count) in ["committed", "aborted", "timed_out"].into_iter().zip(&context.metrics.transactions) {
         samples.labelled(families::TRANSACTIONS, "result", result, count.get());

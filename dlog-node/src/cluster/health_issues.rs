@@ -5,6 +5,7 @@ pub mod addresses;
 mod damage;
 mod disks;
 pub mod fullness;
+mod groups;
 pub mod mirrors;
 mod producers;
 pub mod stalls;
@@ -15,7 +16,6 @@ use crate::base::clock::show_time;
 use crate::cluster::report::compacts;
 use crate::shard::replicas::CompactionStatus;
 use crate::state::context::NodeContext;
-use crate::state::groups::TopicLag;
 use crate::state::oversized::{Refusals, is_oversized};
 use crate::state::view::INSECURE;
 pub(super) use disks::space;
@@ -40,7 +40,7 @@ pub fn health_issues(context: &NodeContext) -> Vec<NodeTrouble> {
     let all =
         all.chain(unusable_provider(context)).chain(failed_index(context)).chain(retention_waits).chain(files_removed);
     let all = all.chain(stalls::issues(context)).chain(lookups(context)).chain(mirrors::issues(context));
-    let all = all.chain(damage::issues(context)).chain(lost(context)).chain(fullness::issues(context));
+    let all = all.chain(damage::issues(context)).chain(groups::issues(context)).chain(fullness::issues(context));
     let all = all.chain(super::queues::issues(context)).chain(addresses::issues(context)).chain(oversized(context));
     let all = all.chain(producers::issue(context));
     all.chain(compaction(context)).chain(super::transactions::stuck(context)).chain(tier::issues(context)).collect()
@@ -210,29 +210,6 @@ fn tokens_end(context: &NodeContext) -> Vec<NodeTrouble> {
         })
     });
     health_issues.take(REASONS_PER_CODE_MAX).collect()
-}
-
-/// Warnings for consumer groups that lost unread records to retention, according to the last
-/// measurement of the coordinators on this node.
-fn lost(context: &NodeContext) -> Vec<NodeTrouble> {
-    let lags = context.groups.lags();
-    let lost = lags.iter().filter(|lag| lag.lost > 0);
-    let issue = |TopicLag { group, topic, lost, .. }: &TopicLag| NodeTrouble {
-        code: "group_lost_records".into(),
-        subject: format!("group {}", text::escape(group)),
-        detail: format!("retention deleted {lost} records of topic {topic} before the group read them"),
-        next: format!(
-            "start its consumers, add more of them, or increase the retention; while it has no consumers, `{}` skips \
-             to the oldest remaining record",
-            text::command(
-                "dlog group seek",
-                &[group],
-                &format!("{} --to earliest", text::flag("--topic", topic.as_str()))
-            )
-        ),
-        warning: true,
-    };
-    lost.map(issue).collect()
 }
 
 fn insecure(context: &NodeContext) -> Option<NodeTrouble> {

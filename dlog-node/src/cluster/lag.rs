@@ -1,16 +1,21 @@
 //! The lag of consumer groups: how many records they have yet to read. All partitions of a topic count
 //! once a group has committed an offset in it, and while a member subscribes to it.
 
+mod activity;
+
 use super::report::REPORT_TIMEOUT;
 use super::unread::{self, Place};
+use crate::base::clock::wall_clock;
 use crate::state::context::NodeContext;
 use crate::state::groups::{Groups, TopicLag};
+use activity::Activity;
 use dlog_core::{Offset, PartitionIndex, TopicId};
 use dlog_groups::queue::Progress;
 use dlog_groups::request::{CommittedOffset, Listed, Partition};
 use dlog_groups::{Answer, Request, committed_offsets};
 use dlog_protocol::v1::UnreadRecords;
 use dlog_replication::Catalogue;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,7 +32,9 @@ impl TopicLag {
             return;
         };
         let offset = offset.map_or(found.log_start, |offset| offset.0);
-        self.records += found.high_watermark.saturating_sub(offset.max(found.log_start)).saturating_sub(found.removed);
+        let records = found.high_watermark.saturating_sub(offset.max(found.log_start)).saturating_sub(found.removed);
+        self.records += records;
+        self.lacks_time |= records > 0 && found.since_ms.is_none();
         self.lost += found.log_start.saturating_sub(offset).saturating_sub(found.hidden_below_start);
         self.since_ms = match (self.since_ms, found.since_ms) {
             (Some(known), Some(new)) => Some(known.min(new)),
@@ -44,16 +51,22 @@ type Queues = BTreeMap<(String, TopicId), Vec<Progress>>;
 /// A group's topics, and a queue's state in their partitions.
 type Subscription = (BTreeSet<String>, BTreeMap<Partition, Progress>);
 
-/// Measures the lag of all groups that this node coordinates, by group and topic.
+/// Measures the lag of all groups that this node coordinates, by group and topic. Running groups come
+/// first, and then those that have committed last, so that abandoned ones never hide them.
 /// [`Groups::lags`](crate::state::groups::Groups::lags) returns the result until the next measurement.
 /// Beside it are the groups whose topics are unknown, so that their sums may be too low.
 pub async fn measure(context: &Arc<NodeContext>) -> (Arc<Vec<TopicLag>>, Vec<String>) {
     let states = context.groups.led_states(context);
-    let read = move || committed(states.iter().flat_map(|(_, state)| committed_offsets::of_all_groups(&**state)));
-    let mut known = tokio::task::spawn_blocking(read).await.unwrap_or_default();
+    let read = move || {
+        let offsets = Vec::from_iter(states.iter().flat_map(|(_, state)| committed_offsets::of_all_groups(&**state)));
+        let empty_since_ms = states.iter().flat_map(|(_, state)| committed_offsets::empty_since_ms(&**state)).collect();
+        (committed(offsets.iter().cloned()), Activity::new(offsets, empty_since_ms))
+    };
+    let (mut known, mut activity) = tokio::task::spawn_blocking(read).await.unwrap_or_default();
     let (subscribed, catalogue) = (subscribed(context).await, context.catalogue());
     let (mut unknown, mut queues) = (Vec::new(), Queues::new());
     for (group, subscription) in subscribed {
+        activity.note_members(&group, subscription.as_ref().map(|(topics, _)| topics));
         let Some((topics, partitions)) = subscription else {
             unknown.push(group);
             continue;
@@ -69,7 +82,14 @@ pub async fn measure(context: &Arc<NodeContext>) -> (Arc<Vec<TopicLag>>, Vec<Str
     }
     let found = unread::find(context, places(&catalogue, &known)).await;
     // This takes a step for each group and each partition of its topics.
-    let lags = tokio::task::spawn_blocking(move || sum(&catalogue, known, &queues, &found));
+    let lags = tokio::task::spawn_blocking(move || {
+        let mut lags = sum(&catalogue, known, &queues, &found);
+        lags.iter_mut().for_each(|lag| activity.complete(lag, &catalogue, wall_clock().0));
+        lags.sort_by_key(|lag| {
+            Reverse((lag.is_read, (!lag.is_read).then_some(lag.committed_ms), lag.lost, lag.records))
+        });
+        lags
+    });
     let lags = Arc::new(lags.await.unwrap_or_default());
     *context.groups.lags.lock().expect("no holder panics") = Arc::clone(&lags);
     (lags, unknown)
@@ -201,8 +221,13 @@ mod tests {
         let known = committed([at("early", 0, 8), at("half", 0, 8), at("half", 1, -1), at("reset", 0, -1)].into_iter());
         let unread = UnreadRecords { log_start: 3, high_watermark: 10, ..UnreadRecords::default() };
         let found = places(&catalogue, &known).into_iter().map(|place| (place, unread)).collect();
-        let lag =
-            |group: &str| TopicLag { group: group.into(), topic: "a".into(), records: 2 + 7, ..TopicLag::default() };
+        let lag = |group: &str| TopicLag {
+            group: group.into(),
+            topic: "a".into(),
+            records: 2 + 7,
+            lacks_time: true,
+            ..TopicLag::default()
+        };
         assert_eq!(sum(&catalogue, known, &Queues::new(), &found), [lag("early"), lag("half")]);
     }
 }

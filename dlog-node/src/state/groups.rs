@@ -45,6 +45,14 @@ pub struct TopicLag {
     pub lost: u64,
     /// Whether some partitions are missing in the numbers, because their leaders didn't answer.
     pub is_partial: bool,
+    /// Whether a partition has unread records whose time stamp couldn't be read.
+    pub lacks_time: bool,
+    /// Whether members of the group subscribe to the topic, or it belongs to a queue.
+    pub is_read: bool,
+    /// The time of the newest commit, in milliseconds since the Unix epoch.
+    pub committed_ms: i64,
+    /// When the first of the offsets expires, if health should tell of it already.
+    pub expires_ms: Option<i64>,
 }
 
 /// A queue's description, and what only metrics and health show.

@@ -12,7 +12,11 @@ use std::collections::BTreeMap;
 type Starts = BTreeMap<u32, u64>;
 
 /// The queues and groups of a topic, by their names in messages.
-pub struct Readers(BTreeMap<String, Starts>);
+pub struct Readers {
+    starts: BTreeMap<String, Starts>,
+    /// The groups with unread records and no members. They hold those only until their offsets expire.
+    pub paused: Vec<String>,
+}
 
 impl Readers {
     pub async fn find(client: &Client, topic: &str) -> anyhow::Result<Readers> {
@@ -36,20 +40,25 @@ impl Readers {
             }
         }
         let groups = admin.list_groups_of(topic).await.context("can't list its groups")?;
+        let mut paused = Vec::new();
         for group in groups.iter().filter(|group| group.kind != dlog_core::queue::KIND) {
             let name = format!("group {}", escape(&group.group));
             let described = admin.describe_group(&group.group).await;
             let positions = described.with_context(|| format!("can't tell what {name} has finished"))?.positions;
             let own = positions.into_iter().filter_map(|it| it.position).filter(|it| it.topic == topic);
+            if group.members == 0 && group.lag_records != Some(0) {
+                paused.push(name.clone());
+            }
             readers.insert(name, own.map(|it| (it.partition, it.offset)).collect());
         }
         ensure!(!readers.is_empty(), "it has no queue and no group, so nothing counts as finished; use --to");
-        Ok(Readers(readers))
+        Ok(Readers { starts: readers, paused })
     }
 
     /// The first offset of a partition that any reader needs, and that reader.
     pub fn first_needed(&self, partition: u32) -> (u64, &str) {
-        let each = self.0.iter().map(|(name, starts)| (starts.get(&partition).copied().unwrap_or(0), name.as_str()));
+        let each =
+            self.starts.iter().map(|(name, starts)| (starts.get(&partition).copied().unwrap_or(0), name.as_str()));
         each.min().unwrap_or_default()
     }
 }

@@ -149,6 +149,13 @@ async fn cuts(client: &Client, args: &TrimArgs) -> anyhow::Result<Vec<Cut>> {
     if !slowest.is_empty() {
         out::note(format!("records stay for {}", Vec::from_iter(slowest).join(", ")));
     }
+    if let Some(Readers { paused, .. }) = readers.filter(|readers| !readers.paused.is_empty()) {
+        out::note(format!(
+            "warning: no consumer runs in {}; once the offsets of such a group expire (offsets.retention.minutes), \
+             --finished deletes its unread records",
+            paused.join(", ")
+        ));
+    }
     Ok(cuts)
 }
 

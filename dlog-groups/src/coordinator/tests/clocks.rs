@@ -1,16 +1,15 @@
-//! What a coordinator with a wrong wall clock has stored expires neither early nor much too late.
+//! Offsets expire neither early nor much too late, also if a coordinator had a wrong wall clock.
 
 use super::*;
-use crate::committed_offsets::KEPT;
+use crate::message::Message;
 
-const KEPT_MS: i64 = KEPT.as_millis() as i64;
 const RIGHT_MS: i64 = 1_800_000_000_000;
 
 /// Checks for expiry at a time that all nodes agree on. Returns the number of stored keys.
 fn keys_left_at(world: &mut World, wall_ms: i64) -> usize {
     world.now = Now { wall_ms, is_wall_trusted: true, ..world.now };
     let mut outcome = Outcome::default();
-    world.coordinator.expire(world.now, &world.state, |_| true, &mut outcome);
+    world.coordinator.expire(world.now, &Node { state: &world.state, exists: true }, &mut outcome);
     world.coordinator.finish(world.now, &mut outcome);
     world.keep(outcome);
     world.state.0.len()
@@ -29,4 +28,47 @@ fn an_offset_counts_from_the_next_agreement() {
             assert_eq!(keys_left_at(&mut world, RIGHT_MS + later_ms), keys, "{wrong_by_ms} off, after {later_ms}");
         }
     }
+}
+
+/// A group with an offset in each of the topics 1 and 2.
+fn with_offsets(retentions_ms: [Option<u64>; 2]) -> World {
+    let mut world = World::new();
+    world.now.wall_ms = RIGHT_MS;
+    let offset = |(topic, retention_ms)| {
+        ((TopicId(topic), PartitionIndex(0)), CommittedOffset { retention_ms, ..Default::default() })
+    };
+    world.send(Request::Commit(Commit {
+        from: outside("g"),
+        positions: (1..).zip(retentions_ms).map(offset).collect(),
+    }));
+    world
+}
+
+fn expired(topic: &str) -> Message {
+    Message::Expired { group: "g".into(), topics: vec![topic.into()] }
+}
+
+#[test]
+fn the_retention_of_a_commit_counts() {
+    let mut world = with_offsets([Some(3 * KEPT_MS as u64), Some(1000)]);
+    for (later_ms, keys) in [(999, 3), (1000, 2), (3 * KEPT_MS - 1, 2), (3 * KEPT_MS, 0)] {
+        assert_eq!(keys_left_at(&mut world, RIGHT_MS + later_ms), keys, "after {later_ms}");
+    }
+    assert_eq!(world.messages, [expired("2"), expired("1")]);
+}
+
+#[test]
+fn a_topic_that_the_members_have_left_expires_from_then_on() {
+    let mut world = with_offsets([None, None]);
+    let mut join = joins("m0", "");
+    join.protocols.iter_mut().for_each(|(_, metadata)| *metadata = Bytes::from_static(b"\0\0\0\0\0\x01\0\x011"));
+    let request = world.send(Request::Join(join));
+    world.pass(300);
+    let member = world.joined(request);
+    world.share(std::slice::from_ref(&member));
+    for (later_ms, keys) in [(2 * KEPT_MS, 3), (3 * KEPT_MS - 1, 3), (3 * KEPT_MS, 2), (9 * KEPT_MS, 2)] {
+        world.fail_over();
+        assert_eq!(keys_left_at(&mut world, RIGHT_MS + later_ms), keys, "after {later_ms}");
+    }
+    assert_eq!(world.messages, [expired("2")]);
 }

@@ -54,7 +54,7 @@ fn position(requested: &GroupPosition) -> Result<CommittedOffset, ErrorDetail> {
     if requested.metadata.len() > METADATA_BYTES_MAX {
         return Err(refusal(&GroupError::Metadata));
     }
-    Ok(CommittedOffset { offset, epoch: -1, metadata: requested.metadata.clone(), at_ms: 0 })
+    Ok(CommittedOffset { offset, epoch: -1, metadata: requested.metadata.clone(), ..CommittedOffset::default() })
 }
 
 /// Converts committed offsets to the form for clients, by topic and partition. Empty ones and those

@@ -71,6 +71,9 @@ impl Courier {
     async fn deliver(self: Arc<Self>, from: LogId, message: Message) {
         let result = match message {
             Message::Decided(decision) => return self.context.metrics.transactions[decision as usize].add(1),
+            Message::Expired { group, topics } => {
+                return tracing::warn!(?group, ?topics, "offsets of a group have expired (offsets.retention.minutes)");
+            }
             Message::GivenUp { queue, span, fate } => {
                 return dead_letters::log_given_up(&self.context, &queue, span, &fate);
             }

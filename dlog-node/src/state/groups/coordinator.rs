@@ -64,6 +64,14 @@ impl Environment for Task {
         !self.catalogue.borrow().was_topic_deleted(topic)
     }
 
+    fn topic_name(&self, topic: TopicId) -> Option<String> {
+        self.catalogue.borrow().topic(topic).map(|info| info.name.to_string())
+    }
+
+    fn offsets_retention(&self) -> Duration {
+        self.catalogue.borrow().expirations().of_offsets()
+    }
+
     fn allows_dead_jobs(&self) -> bool {
         self.catalogue.borrow().level() >= dlog_replication::level::LEVEL_OF_DEAD_JOBS
     }

@@ -64,7 +64,7 @@ impl GroupClient {
         }
         let mut offset = |index| {
             let metadata = "m".repeat(random.usize(0..=METADATA_BYTES_MAX));
-            (partition(index), CommittedOffset { offset: at, epoch: -1, metadata, at_ms: 0 })
+            (partition(index), CommittedOffset { offset: at, epoch: -1, metadata, ..Default::default() })
         };
         let positions = (0..PARTITIONS).map(&mut offset).collect();
         Request::Commit(Commit { from: outside(&group), positions })

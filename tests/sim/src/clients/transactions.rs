@@ -174,7 +174,7 @@ impl Instance {
         let (Step::Stage, Some(producer)) = (step, self.producer) else {
             return Request::StableOffsets { group, partitions: Some(vec![self.inputs()]) };
         };
-        let offset = CommittedOffset { offset: self.input + 1, epoch: -1, metadata: String::new(), at_ms: 0 };
+        let offset = CommittedOffset { offset: self.input + 1, epoch: -1, ..Default::default() };
         let commit = Commit { from: outside(&group), positions: vec![(self.inputs(), offset)] };
         Request::Stage {
             commit,

@@ -59,6 +59,7 @@ impl World {
             Message::Decided(Decision::Committed) => self.counts.commits += 1,
             Message::Decided(Decision::Aborted) => self.counts.aborts += 1,
             Message::Decided(Decision::TimedOut) => self.counts.timeouts += 1,
+            Message::Expired { .. } => {}
             Message::Bury(burial) => self.send_burial(replica, burial),
             Message::GivenUp { span, fate, .. } => {
                 return Err(Failure::correctness(format!("the job at {span:?} was given up: {fate:?}")));
