@@ -32,6 +32,7 @@ pub mod tier_check;
 pub mod tier_watch;
 pub mod tiering;
 pub mod timers;
+pub mod tokens;
 pub mod transactions;
 pub mod unread;
 pub mod upgrade;

@@ -18,7 +18,7 @@ use crate::cluster::readiness::{Readiness, Running};
 use crate::cluster::reconciler::Reconciler;
 use crate::cluster::{
     ages, auth_rules, clocks, compare, confirmations, indexing, joining, lag, leaders, leadership, links, planner,
-    registration, removed_files, sampling, tier_watch, tiering, timers, transactions, upgrade, voters,
+    registration, removed_files, sampling, tier_watch, tiering, timers, tokens, transactions, upgrade, voters,
 };
 use crate::peer::address_book::AddressBook;
 use crate::peer::arrivals::Arrivals;
@@ -288,7 +288,7 @@ async fn start_engine(
 }
 
 /// Starts the background tasks for leaders, voters, replicas, the clock and the log.
-fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 19] {
+fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 20] {
     [
         tokio::spawn(auth_rules::follow_catalogue(Arc::clone(context))),
         tokio::spawn(Arc::clone(&context.auth).follow_provider()),
@@ -306,6 +306,7 @@ fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 19] {
         tokio::spawn(sampling::keep(Arc::clone(context))),
         tokio::spawn(courier::run(Arc::clone(context))),
         tokio::spawn(transactions::keep_watching(Arc::clone(context))),
+        tokio::spawn(tokens::keep_deleting(Arc::clone(context))),
         tokio::spawn(tier_watch::run(Arc::clone(context))),
         tokio::spawn(indexing::run(Arc::clone(context))),
         tokio::spawn(tiering::run(Arc::clone(context))),

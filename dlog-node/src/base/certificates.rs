@@ -1,5 +1,7 @@
 //! A node's certificates: the folder of `--certs`.
 
+pub mod ends;
+
 use anyhow::{Context, anyhow, bail, ensure};
 use dlog_protocol::tls::certificates::{CA, CERTIFICATE, Fields, KEY, name_of};
 use dlog_protocol::tls::{self, Callers, Chain, NODE_NAME, TlsClient, TlsServer, certificates};
@@ -31,7 +33,9 @@ pub struct Certificates {
     pub chain: Chain,
     /// That of `web.crt`, which clients get for other names.
     web: Option<Chain>,
-    /// When the node's certificate expires, or its CA if that is sooner.
+    /// The ends of all certificates that are in use.
+    pub ends: Vec<ends::End>,
+    /// The earliest of them.
     pub until: Timestamp,
     pub dir: PathBuf,
     /// The hash of the files, by which a change is noticed.
@@ -127,14 +131,20 @@ impl Files {
         users_ca.iter().try_for_each(|users_ca| check_apart(ca, users_ca)).context(USERS_CA)?;
         let both = [ca, &b"\n"[..], users_ca.as_deref().unwrap_or_default()].concat();
         let mut clients = TlsServer::new(&both, certificate, key, Callers::Clients)?;
+        let mut ends = ends::of_node(&text, certificate)?;
+        if let Some(users_ca) = users_ca {
+            ends.extend(ends::of_cas(USERS_CA, users_ca)?);
+        }
         if let Some([certificate, key]) = web {
             clients = clients.with_web(chain.clone(), certificate, key).context("web.crt and web.key")?;
+            ends.extend(ends::of_chain(WEB_CERTIFICATE, certificate, None)?);
         }
         Ok(Certificates {
             clients,
             peers,
             connect: TlsClient::new(ca, Some((certificate, key)))?,
-            until: until.min(certificates::last_end(&text)?),
+            until: ends.iter().map(|end| end.at).fold(until, Timestamp::min),
+            ends,
             ca: text,
             users_ca: users_ca.clone(),
             chain,

@@ -11,6 +11,7 @@ mod producers;
 pub mod stalls;
 mod tier;
 
+use crate::base::certificates::ends::End;
 use crate::base::clock::agreement::Verdict;
 use crate::base::clock::show_time;
 use crate::cluster::report::compacts;
@@ -24,12 +25,10 @@ use dlog_core::{LogId, text};
 use dlog_protocol::tls::certificates::WARN_AHEAD;
 use dlog_protocol::v1::NodeTrouble;
 use dlog_replication::health::REASONS_PER_CODE_MAX;
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 
 /// The code of a node whose tables have no index.
 pub const INDEX_FAILED: &str = "index_failed";
-/// How long before a node's certificate expires the cluster is unhealthy.
-const UNHEALTHY_AHEAD: SignedDuration = SignedDuration::from_hours(3 * 24);
 
 /// All problems of this node.
 pub fn health_issues(context: &NodeContext) -> Vec<NodeTrouble> {
@@ -42,7 +41,7 @@ pub fn health_issues(context: &NodeContext) -> Vec<NodeTrouble> {
     let all = all.chain(stalls::issues(context)).chain(lookups(context)).chain(mirrors::issues(context));
     let all = all.chain(damage::issues(context)).chain(groups::issues(context)).chain(fullness::issues(context));
     let all = all.chain(super::queues::issues(context)).chain(addresses::issues(context)).chain(oversized(context));
-    let all = all.chain(producers::issue(context));
+    let all = all.chain(producers::issue(context)).chain(super::tokens::near_limit(context));
     all.chain(compaction(context)).chain(super::transactions::stuck(context)).chain(tier::issues(context)).collect()
 }
 
@@ -120,17 +119,24 @@ fn oversized(context: &NodeContext) -> Vec<NodeTrouble> {
 }
 
 fn certificate_ends(context: &NodeContext) -> Option<NodeTrouble> {
-    let (name, until) = (&context.config.name, context.auth.certificates()?.until);
-    let left = Timestamp::now().duration_until(until);
-    (left < WARN_AHEAD).then(|| NodeTrouble {
-        code: "certificate_expires".into(),
-        subject: name.clone(),
-        detail: format!("its certificate or its CA expires at {until}; after that, connections to it will fail"),
-        next: format!(
+    let (name, certificates, now) = (&context.config.name, context.auth.certificates()?, Timestamp::now());
+    let is_warning = |end: &End| end.is_unhealthy_from.is_none_or(|from| now < from);
+    let end =
+        certificates.ends.iter().filter(|end| end.warns_from < now).min_by_key(|end| (is_warning(end), end.at))?;
+    let End { file, subject, at, .. } = end;
+    let next = match end.is_unhealthy_from {
+        Some(_) => format!(
             "copy a new certificate into its folder ({}); if the CA is expiring, create a new CA",
             text::command("dlog cert node DIR", &[name], "")
         ),
-        warning: left >= UNHEALTHY_AHEAD,
+        None => format!("replace that certificate in {file}; the node needs no restart"),
+    };
+    Some(NodeTrouble {
+        code: "certificate_expires".into(),
+        subject: name.clone(),
+        detail: format!("{subject:?} in its {file} expires at {at}; after that, connections to it will fail"),
+        next,
+        warning: is_warning(end),
     })
 }
 

@@ -37,6 +37,7 @@ const LOG_BYTES_MAX: u64 = 16 << 20;
 const OPEN_FILES_MAX: i32 = 40;
 /// Info logs kept beside the data.
 const INFO_LOGS: usize = 2;
+const INFO_LOG_BYTES: usize = 1 << 20;
 
 /// The database that holds the states of a node's logs.
 #[derive(Clone)]
@@ -73,6 +74,7 @@ impl StateDatabase {
         options.set_write_buffer_size(WRITE_BUFFER_BYTES);
         options.set_max_total_wal_size(LOG_BYTES_MAX);
         options.set_keep_log_file_num(INFO_LOGS);
+        options.set_max_log_file_size(INFO_LOG_BYTES);
         options.set_max_open_files(OPEN_FILES_MAX);
         let db = DB::open(&options, path).map_err(|e| told("open", &shown, e))?;
         let database = StateDatabase { db: Arc::new(db), path: shown, is_read_only: false };

@@ -13,7 +13,7 @@ use dlog_core::NodeId;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_protocol::v1::{ChangeAccessRequest, ChangeAccessResponse};
 use dlog_replication::access::ChangeAccess;
-use dlog_replication::{CommandBody, CommandOutcome};
+use dlog_replication::{CommandBody, CommandOutcome, RejectionCode};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -52,6 +52,12 @@ pub async fn change(
             // Wait until a new login works on every node that is up. The others can catch up later.
             behind(context, version, deadline.min(Instant::now() + REPORT_TIMEOUT), |_, answers| answers).await;
             BTreeSet::new()
+        }
+        CommandOutcome::Rejected(mut why)
+            if why.code == RejectionCode::LimitReached && !change.create_tokens.is_empty() =>
+        {
+            why.message += "; remove unused ones with `dlog token revoke` or `dlog user delete`";
+            return Err(rejection(&why));
         }
         CommandOutcome::Rejected(why) => return Err(rejection(&why)),
         other => return Err(unexpected(&other)),

@@ -122,16 +122,27 @@ fn a_bad_folder_leaves_the_old_certificates_in_use() {
     if !openssl("x509 -x509toreq -in own.crt -signkey own.key -copy_extensions copy -out own.csr") {
         return skip("dates of certificates", "openssl 3 is missing");
     }
-    for (days, code, says) in [
-        ("0", 10, "check the clock"),
-        ("2", 10, "REASON certificate_expires"),
-        ("20", 0, "WARNING certificate_expires"),
-    ] {
+    for (days, code, says) in
+        [("0", 10, "check the clock"), ("2", 0, "HEALTHY"), ("20", 0, "WARNING certificate_expires")]
+    {
         assert!(openssl(&format!(
             "x509 -req -in own.csr -copy_extensions copy -CA ca.crt -CAkey ca.key -set_serial 5 -out n1/tls.crt -days {days}"
         )));
         health_says(code, says);
     }
     wait_served(&secured);
+    // The node's own certificate has a year, but its issuer has only two days.
+    assert!(openssl("req -x509 -key n2/tls.key -subj /CN=between -CA ca.crt -CAkey ca.key -out between.crt -days 2"));
+    assert!(openssl(
+        "x509 -req -in own.csr -copy_extensions copy -CA between.crt -CAkey n2/tls.key -out leaf.crt -days 365"
+    ));
+    let chain = ["leaf.crt", "between.crt"].map(|name| fs::read(file(name)).expect("just made"));
+    fs::write(file("n1/tls.crt"), chain.concat()).expect("our own file");
+    health_says(10, "\"CN=between\" in its tls.crt expires");
+    let metric = Scrape::of(&secured.cluster.nodes[0]).value("dlog_certificate_expires_timestamp_seconds");
+    assert_eq!(Some(1000.0 * metric), shown(&secured, "./certs/between.crt")["until"].as_f64());
+    copy("own.crt", "n1/tls.crt");
+    assert!(openssl("req -x509 -key n2/tls.key -subj /CN=users -out n1/users-ca.crt -days 2"));
+    health_says(0, "\"CN=users\" in its users-ca.crt expires");
     secured.finish();
 }
