@@ -236,3 +236,16 @@ fn a_read_in_the_middle_of_a_segment_that_goes_is_finished() {
     let late = reader.read_frames(LogIndex(1), LogIndex(2), 100).expect_err("below the local start");
     assert!(matches!(late, StorageError::IndexOutOfRange { .. }), "{late}");
 }
+
+#[test]
+fn the_tiny_segments_of_lost_elections_are_not_all_kept() {
+    let mut log = create(&disk(1), 0);
+    log.set_segment_bytes(1 << 20);
+    let mut maker = FrameMaker::new(log.last());
+    for _ in 0..100 {
+        log.end_segment().expect("ended");
+        log.append(&[maker.no_op()]).expect("appended");
+    }
+    log.retire_synced(log.last().index, 100_000, 4 << 20).expect("retired");
+    assert_eq!(log.state().segments.len(), 5);
+}

@@ -174,7 +174,8 @@ impl<D: Disk> Log<D> {
         let synced = self.segments[..closed].iter().take_while(is_synced).count();
         let mut bytes = 0;
         let kept = self.segments[..synced].iter().rev().take_while(|live| {
-            bytes += live.at.end;
+            // Each lost election may end a tiny segment, so all count as full ones.
+            bytes += live.at.end.max(self.segment_bytes);
             live.at.last.index.0.saturating_add(keep) > through.0 && bytes <= keep_bytes
         });
         synced - kept.count()
