@@ -46,6 +46,7 @@ jobs:
           # This includes the slow tests, and those of `make chaos`.
           - target: full
           - target: soak
+          - target: long-life
           - target: bench
             with: SUITE=tiering
             conda: nodejs

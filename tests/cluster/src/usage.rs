@@ -75,6 +75,13 @@ pub fn all_stopped(pid: u32) -> bool {
     threads.flatten().all(|thread| fs::read_to_string(thread.path().join("stat")).is_ok_and(stopped))
 }
 
+/// The bytes that the process with this id has sent to disks so far.
+#[track_caller]
+pub fn written_bytes(pid: u32) -> u64 {
+    let text = read(&format!("/proc/{pid}/io"));
+    text.lines().find_map(|line| line.strip_prefix("write_bytes: ")?.parse().ok()).expect("the system counts them")
+}
+
 /// How many files, sockets and the like the process with this id has open.
 #[track_caller]
 pub fn open_files(pid: u32) -> u64 {

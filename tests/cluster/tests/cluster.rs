@@ -38,6 +38,7 @@ mod large_records;
 mod leader_death;
 mod lifecycle;
 mod listeners;
+mod long_life;
 mod metrics;
 mod mirror;
 mod misuse;

@@ -9,6 +9,7 @@ pub fn set_short_retention(life: &mut Life) {
     life.some_topic();
     life.start_all();
     life.step("cluster defaults --config retention.ms=1 --config partitions=2 --timeout 60s".into());
+    life.step("cluster defaults --config offsets.retention.minutes=90d".into());
     nodes::kill_all(life);
     life.step("topic create brief --timeout 60s".into());
     assert_eq!(life.cluster().describe("brief")["config"]["retention.ms"], "1");
@@ -20,7 +21,12 @@ pub fn set_short_retention(life: &mut Life) {
     backup::restore(life);
     if let Some(second) = &life.backup.second {
         let restored = second.dlog(["cluster", "defaults", "-o", "json"]).ok().json();
-        assert_eq!(restored["config"], json!({"partitions": "2", "retention.ms": "1"}));
+        assert_eq!(
+            restored["config"],
+            json!({"offsets.retention.minutes": "129600", "partitions": "2", "retention.ms": "1"})
+        );
     }
-    life.step("cluster defaults --config retention.ms= --config partitions=".into());
+    life.step(
+        "cluster defaults --config retention.ms= --config partitions= --config offsets.retention.minutes=".into(),
+    );
 }
