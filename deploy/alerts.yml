@@ -187,6 +187,15 @@ groups:
           summary: "Consumer group {{ $labels.group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}"
           runbook: docs/operating/runbook-clients.md#a-consumer-group-is-stuck
 
+      - alert: DlogGroupLagUnknown
+        expr: dlog_group_lags_unknown > 0
+        for: 15m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "{{ $labels.instance }} can't measure {{ $value }} lags of consumer groups"
+          runbook: docs/operating/runbook-clients.md#a-consumer-group-is-stuck
+
       - alert: DlogGroupLostRecords
         expr: max by (group, topic) (dlog_group_lost_records) > 0
         labels:

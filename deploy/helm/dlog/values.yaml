@@ -80,12 +80,13 @@ persistence:
   size: 20Gi
   # The default is the cluster's default class. Its volumes must honour fdatasync.
   storageClass: ""
-  # A second volume for each node's journal, for example 4Gi. It needs 1Gi for each shard.
+  # A second volume for each node's journal, for example 4Gi. A new node makes at most one shard for each Gi.
   journalSize: ""
   # The default is storageClass.
   journalStorageClass: ""
 
 # There is no CPU limit, because a throttled node sends late heartbeats and loses its leaderships.
+# A node sizes its caches by the memory limit, and a new one makes at most one shard for each 512Mi.
 # The page cache counts against the memory limit, so it is higher than what the process needs.
 resources:
   requests:
