@@ -312,7 +312,10 @@ impl<D: Disk> Committer<D> {
             CommitterMessage::Segments(command) => {
                 match &command {
                     SegmentCommand::SegmentBytes(replica, bytes) => self.journal.set_segment_bytes(*replica, *bytes),
-                    SegmentCommand::EndSegment(replica) => self.journal.release_segment(*replica),
+                    SegmentCommand::EndSegment(replica) => {
+                        self.journal.release_segment(*replica);
+                        self.checkpoints.lack_segment_end = true;
+                    }
                     SegmentCommand::CatalogueSynced(index) => self.journal.forget_tombstones(*index),
                     // Replicas report this after a start too, so a restart doesn't cancel the erasure.
                     SegmentCommand::Compacted(..) => {
@@ -531,9 +534,10 @@ impl<D: Disk> Committer<D> {
         if self.checkpoints.asked || (self.checkpoints.failed && since < RETRY_CHECKPOINT) {
             return;
         }
-        let for_removal = self.backlog.owes_removal() && since >= self.options.removal_every;
+        let for_segment_end = self.checkpoints.lack_segment_end && self.checkpoints.allow_idle(now);
+        let for_removal = (self.backlog.owes_removal() || for_segment_end) && since >= self.options.removal_every;
         if urgent || for_removal || self.journal.wants_checkpoint() {
-            self.checkpoints.asked = true;
+            (self.checkpoints.asked, self.checkpoints.lack_segment_end) = (true, false);
             port.send(CommitterOutput::WantsProducers);
         }
     }

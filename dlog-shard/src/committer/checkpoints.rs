@@ -17,6 +17,8 @@ pub(super) struct Checkpoints {
     ended: Option<MonotonicTime>,
     /// The last checkpoint was given up for lack of room.
     pub(super) failed: bool,
+    /// Retention has ended a segment, which the journal doesn't record. A crash would add later records to it.
+    pub(super) lack_segment_end: bool,
     /// The bytes of checkpoints that weren't made up for when the last one ended, less those of later records.
     excess: u64,
     bytes_per_second: u64,
