@@ -8,7 +8,7 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 
 scripts/setup.sh --clients
-parts=(clients examples librdkafka go-suites differential tools logins mirror streams shared queues flink kafkajs)
+parts=(clients examples librdkafka go-suites differential tools logins mirror streams shared queues flink kafkajs starved)
 folder=$PWD/target/kafka
 logging=org.slf4j:slf4j-simple:1.7.36
 export DLOG_KAFKA_LONG=1
@@ -77,6 +77,11 @@ part_streams() {
 
 part_kafkajs() {
     DLOG_KAFKA_NODE=$(scripts/fetch/kafka-node.sh) scripts/test/interop.sh long_kafkajs.py
+}
+
+part_starved() {
+    scripts/fetch/kafka-broker.sh --jars >/dev/null
+    scripts/test/interop.sh long_starved.py
 }
 
 part_shared() {
