@@ -143,11 +143,11 @@ impl Look {
 
         let through = LogIndex(timers.retries.before(RETRIES_END_AFTER, now));
         if told.insert(replica, through).unwrap_or_default() < through {
-            handle.inbox.send(ShardMessage::RetriesEnded { replica, through });
+            handle.inbox.send(ShardMessage::RetriesEnded(replica, through));
         }
         let through = LogIndex(timers.producers.before(self.producer_expiry, now));
         if self.sweeps && progress.role == Role::Leader && through > LogIndex::ZERO {
-            handle.inbox.send(ShardMessage::ExpireProducers { replica, through });
+            handle.inbox.send(ShardMessage::ExpireProducers(replica, through));
         }
         has_changed
     }

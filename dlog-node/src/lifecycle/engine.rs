@@ -163,8 +163,7 @@ pub fn start(
         memory,
         stall: config.disk_stall,
     };
-    let mut shards = Vec::new();
-    let (mut standing, mut tombstones) = (Vec::new(), Vec::new());
+    let (mut shards, mut standing, mut tombstones) = (Vec::new(), Vec::new(), Vec::new());
     let ends = queues.into_iter().zip(disk_senders.iter().cloned().zip(disk_queues));
     for ((number, inbox), (queue, disk_ends)) in (0u16..).zip(&inboxes).zip(ends) {
         let started = start::start_shard(&plan, number, inbox.clone(), queue, disk_ends)?;

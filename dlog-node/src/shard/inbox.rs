@@ -26,9 +26,9 @@ pub type ReplyResult = Result<Reply, ErrorDetail>;
 /// A message to the replicator.
 pub enum ShardMessage {
     /// See [`dlog_consensus::Input::RetriesEnded`].
-    RetriesEnded { replica: ReplicaId, through: LogIndex },
+    RetriesEnded(ReplicaId, LogIndex),
     /// See [`dlog_consensus::Input::ExpireProducers`].
-    ExpireProducers { replica: ReplicaId, through: LogIndex },
+    ExpireProducers(ReplicaId, LogIndex),
     /// A follower has got its first reader.
     HasReaders { replica: ReplicaId },
     /// See [`Inbox::await_segments`].

@@ -245,10 +245,8 @@ impl ReplicatorShell {
                 self.replicator.take_producers(now, &mut |output| self.port.carry_out(output));
             }
             ShardMessage::HandOver { reply } => _ = reply.send(self.replicator.hand_over(now)),
-            ShardMessage::RetriesEnded { replica, through } => self.step(replica, Input::RetriesEnded { through }),
-            ShardMessage::ExpireProducers { replica, through } => {
-                self.step(replica, Input::ExpireProducers { through })
-            }
+            ShardMessage::RetriesEnded(replica, through) => self.step(replica, Input::RetriesEnded { through }),
+            ShardMessage::ExpireProducers(replica, through) => self.step(replica, Input::ExpireProducers { through }),
             ShardMessage::HasReaders { replica } => self.step(replica, Input::HasReaders),
             ShardMessage::SegmentsAwaited => drop(self.port.channels.disk.send(CommitterMessage::Awaited)),
             ShardMessage::Stop => self.stopping = true,

@@ -14,11 +14,14 @@ const COMMANDS: &[(&str, &[&str])] = &[
 
 /// Each heading with the beginnings of its flags. The other flags stand under "Options".
 const SERVE_FLAGS: &[(&str, &[&str])] = &[
-    ("Storage", &["data-dir", "journal-dir", "shards", "disk-"]),
+    ("Storage", &["data-dir", "journal-dir", "shards", "memory", "disk-"]),
     ("Network", &["listen", "advertise", "peer-", "ops-listen", "http"]),
     ("Cluster", &["initial-cluster", "join", "rack", "cluster-name", "single"]),
     ("Security", &["cert", "insecure", "oidc-"]),
-    ("Topics and clients", &["auto-create-topics", "create-topics", "topic-defaults", "transaction-", "kafka-"]),
+    (
+        "Topics and clients",
+        &["auto-create-topics", "create-topics", "topic-defaults", "transaction-", "expiry-", "kafka-"],
+    ),
     ("Tiered storage", &["tier"]),
     ("Schemas", &["schema-", "proto-path"]),
 ];
