@@ -15,6 +15,8 @@ use std::path::{Path, PathBuf};
 
 /// A node with these flags looks for expired groups, ids and producers every second.
 const QUICK_EXPIRY: [&str; 2] = ["--expiry-check-interval", "1s"];
+/// In a closed cluster, Kafka's requests use this file beside the admin's.
+const APP_LOGIN: &str = "app.login";
 
 fn dlog(cluster: &Cluster, line: &str) -> Verb {
     cluster.dlog(line.split_whitespace()).args(["--timeout", "60s"])
@@ -26,7 +28,7 @@ fn log_start(cluster: &Cluster, topic: &str) -> u64 {
 
 /// A connection to the leader of a topic's first partition.
 fn at_leader(cluster: &Cluster, topic: &str) -> Kafka {
-    let login = cluster.login.as_ref().map(|file| Login::read(file).expect("the admin's login"));
+    let login = cluster.login.as_ref().map(|file| Login::read(file.with_file_name(APP_LOGIN)).expect("a login"));
     Kafka::with_login(&cluster.nodes[cluster.index_of(&cluster.leader_of(topic, 0))], login.as_ref())
 }
 

@@ -12,7 +12,6 @@ from pathlib import Path
 import aiokafka
 import confluent_kafka
 import kafka
-import kafka_requests
 import nodes
 from kafka.record.default_records import DefaultRecordBatchBuilder
 from kafka_clients import TIMEOUT
@@ -85,10 +84,11 @@ class Forgotten(unittest.TestCase):
         for name, write in writers.items():
             write(name)
         with socket.create_connection(cluster.servers.split(":"), TIMEOUT) as connection:
+            answers = self.enterContext(connection.makefile("rb"))
             for first in range(0, SHORT_LIVED, AT_ONCE):
                 connection.sendall(b"".join(map(first_request, range(first, first + AT_ONCE))))
                 for _ in range(AT_ONCE):
-                    kafka_requests.answer(connection)
+                    answers.read(int.from_bytes(answers.read(4), "big"))
         for name, write in writers.items():
             with self.subTest(name):
                 write(name)

@@ -39,9 +39,7 @@ fn expire_after_a_warning_by_the_setting_or_their_own_retention() {
         dlog(&cluster, "produce t").stdin("1\n2\n3\n").ok();
         dlog(&cluster, &format!("consume t --group {group}")).ok();
     }
-    for (group, days) in [("brief", 1), ("patient", 90)] {
-        commit(&mut Kafka::to(&cluster.nodes[0]), group, &["t".into()], (days * DAY).as_millis() as i64);
-    }
+    commit(&mut Kafka::to(&cluster.nodes[0]), "patient", &["t".into()], (90 * DAY).as_millis() as i64);
 
     calendar.restart_after(&mut cluster, 4 * DAY);
     wait_groups(&cluster, &["done", "monthly", "patient"]);

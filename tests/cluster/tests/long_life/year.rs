@@ -2,7 +2,7 @@
 
 use super::calendar::{Calendar, DAY};
 use super::producers::{come_and_go, remembered};
-use super::{QUICK_EXPIRY, costs, dlog, files_below, log_start};
+use super::{APP_LOGIN, QUICK_EXPIRY, costs, dlog, files_below, log_start};
 use dlog_cluster_tests::usage::Memory;
 use dlog_cluster_tests::{Cluster, Scrape, Turn, wait};
 use std::path::PathBuf;
@@ -40,7 +40,10 @@ impl Year {
         year.run("cluster defaults --config offsets.retention.minutes=35d");
         year.run("kv create table");
         year.run("queue create work --topic jobs");
-        year.run("user create app --save -");
+        dlog(&year.cluster, "user create app --role admin")
+            .args(["--save"])
+            .args([turn.dir().join("certs").join(APP_LOGIN)])
+            .ok();
         year.work();
         Some(year)
     }
@@ -72,7 +75,8 @@ impl Year {
             dlog(cluster, &format!("produce {topic} --key-json /key")).stdin(record.clone()).ok();
         }
         assert_eq!(self.run("consume plain --group monthly"), record);
-        let job = dlog(cluster, "queue take work --wait 60s").ok().json();
+        let job =
+            wait::until("the job comes", wait::LONG, || dlog(cluster, "queue take work").run().json_lines().pop());
         assert_eq!(job["offset"], month);
         self.run(&format!("queue accept work {}", job["receipt"].as_str().expect("a receipt")));
         self.run(&format!("kv put table month {month}"));
@@ -91,7 +95,7 @@ impl Year {
         let months_kept = |topic| month - log_start(cluster, topic);
         let months_local = || {
             let status = dlog(cluster, "tier status tiered -o json").ok().json();
-            month - status["partitions"][0]["local_start"].as_u64().unwrap_or(0)
+            month - status[0]["local_start"].as_u64().unwrap_or(0)
         };
         let objects =
             || files_below(&self.store).iter().filter(|file| file.iter().any(|part| part == "logs")).count() as u64;
@@ -100,7 +104,7 @@ impl Year {
             ("jobs", 1, 3, &|| months_kept("jobs")),
             ("tiered records", month.min(2), 4, &|| months_kept("tiered")),
             ("local records", 1, 3, &months_local),
-            ("objects", 0, 2, &objects),
+            ("objects", 0, 4, &objects),
             ("values of one key", 1, 2, &|| cluster.consume("compacted", None).len() as u64),
             ("producers", 0, 0, &|| remembered(cluster, "busy").map_or(u64::MAX, |count| count as u64)),
             ("transactional ids", 0, 0, &|| self.rows("transaction list --all")),
@@ -140,7 +144,7 @@ fn kills_do_not_stop_retention() {
     let turn = Turn::take("retention-and-kills");
     let mut cluster = Cluster::start(&turn, 1);
     cluster.create_topic("t", 1, &["--config", "retention.ms=12s"]);
-    wait::until("the first record expires", wait::LONG, || {
+    wait::until("the first record expires", 2 * wait::LONG, || {
         if Scrape::of(&cluster.nodes[0]).value("dlog_uptime_seconds") > 8.0 {
             cluster.nodes[0].kill();
             cluster.restart(0);

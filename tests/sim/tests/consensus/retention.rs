@@ -8,7 +8,6 @@ use dlog_core::error::{ErrorCode, Outcome};
 use dlog_core::write::WriteOp;
 use dlog_core::{FrameKind, LogIndex, Offset, ReplicaId};
 use dlog_sim::harness::cluster::{Cluster, Job, Weather, proposal};
-use std::time::Duration;
 
 /// Batches of two records, acked: numbers 2n + 1 of producer 9.
 pub fn append(cluster: &mut Cluster, leader: ReplicaId, sequences: std::ops::Range<i32>) {
