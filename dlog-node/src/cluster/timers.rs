@@ -22,8 +22,25 @@ const SAVED_BYTES_PER_SECOND: usize = 2048;
 const SAVE_EVERY_MIN: Duration = Duration::from_secs(10);
 const SAVE_EVERY_MAX: Duration = Duration::from_secs(600);
 
+/// How long the notes for producers wait for the time of a majority. Without it they get no downtime,
+/// and may replace a note that would.
+const CLOCK_WAIT: Duration = Duration::from_secs(60);
+
 /// For each replica, the index through which it was told that retries have ended.
 type Told = BTreeMap<ReplicaId, LogIndex>;
+
+/// What one look leaves to the next.
+struct Looks {
+    told: Told,
+    /// When a majority last had this node's time, or else when the looks began.
+    agreed_at: MonotonicTime,
+}
+
+impl Looks {
+    fn begin(context: &NodeContext) -> Looks {
+        Looks { told: Told::new(), agreed_at: context.clock.now() }
+    }
+}
 
 /// One look at all replicas.
 struct Look {
@@ -32,6 +49,7 @@ struct Look {
     sweeps: bool,
     /// Whether the downtime was just added to all notes.
     has_aged: bool,
+    awaits_clock: bool,
     producer_expiry: Duration,
     delete_delay: Option<Duration>,
 }
@@ -43,13 +61,13 @@ pub async fn keep(context: Arc<NodeContext>, disk: OsDisk) {
 
 async fn keep_noting(context: &NodeContext) {
     let sweep_every = context.config.expiry_check_interval.min(SWEEP_EVERY_MAX);
-    let (mut told, mut swept) = (Told::new(), context.clock.now());
+    let (mut looks, mut swept) = (Looks::begin(context), context.clock.now());
     loop {
         let sweeps = context.clock.now().since(swept) >= sweep_every;
         if sweeps {
             swept = context.clock.now();
         }
-        note_all(context, &mut told, sweeps);
+        note_all(context, &mut looks, sweeps);
         tokio::time::sleep(pause(context)).await;
     }
 }
@@ -75,7 +93,7 @@ async fn keep_saving(context: &Arc<NodeContext>, disk: &OsDisk) {
 
 /// Notes and saves what has happened in the node's last moments. Blocks.
 pub fn finish(context: &NodeContext, disk: &OsDisk) {
-    note_all(context, &mut Told::new(), false);
+    note_all(context, &mut Looks::begin(context), false);
     save(context, disk);
 }
 
@@ -94,15 +112,19 @@ fn save(context: &NodeContext, disk: &OsDisk) -> usize {
     encoded.len()
 }
 
-fn note_all(context: &NodeContext, told: &mut Told, sweeps: bool) {
+fn note_all(context: &NodeContext, Looks { told, agreed_at }: &mut Looks, sweeps: bool) {
     let mut handles = context.replicas.all();
     handles.retain(|handle| !handle.log.has_state());
     let mut timers = context.replicas.timers.lock();
     let (wall, now) = (context.clock_agreement.wall_clock(), context.clock.now());
+    if wall.is_some() {
+        *agreed_at = now;
+    }
     let look = Look {
         now,
         sweeps,
         has_aged: wall.is_some_and(|wall| timers.note_wall_clock(now, wall)),
+        awaits_clock: wall.is_none() && now.since(*agreed_at) < CLOCK_WAIT,
         producer_expiry: context.catalogue().expirations().of_producers(),
         delete_delay: context.config.tier.as_ref().map(|tier| tier.delete_delay),
     };
@@ -138,8 +160,10 @@ impl Look {
         if has_changed || is_first || self.has_aged {
             handle.change_ages(|ages| ages.seen.clone_from(&timers.offsets));
         }
-        has_changed |= timers.retries.note_for(now, progress.commit.0, RETRIES_END_AFTER);
-        has_changed |= timers.producers.note_for(now, progress.commit.0, self.producer_expiry);
+        if !self.awaits_clock {
+            has_changed |= timers.retries.note_for(now, progress.commit.0, RETRIES_END_AFTER);
+            has_changed |= timers.producers.note_for(now, progress.commit.0, self.producer_expiry);
+        }
 
         let through = LogIndex(timers.retries.before(RETRIES_END_AFTER, now));
         if told.insert(replica, through).unwrap_or_default() < through {

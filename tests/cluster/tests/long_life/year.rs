@@ -116,6 +116,7 @@ impl Year {
                 left if left <= most => Ok(left),
                 left => Err(format!("{left} are left")),
             });
+            eprintln!("month {month}: {left} {what}");
             assert!(left >= least, "only {left} {what} are left in month {month}");
         }
         wait::until("the last month's records expire", wait::LONG, || {
