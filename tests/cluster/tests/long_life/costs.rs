@@ -51,6 +51,7 @@ fn a_rare_record_does_not_rewrite_the_producers_of_others() {
 mod long {
     use super::*;
     use crate::long_life::files_below;
+    use dlog_cluster_tests::Scrape;
     use dlog_cluster_tests::usage::Memory;
 
     /// Five minutes of them.
@@ -91,6 +92,10 @@ mod long {
             }
             usage::cpu_time(restart(&mut cluster))
         });
+        // The file system stores a time of access for each new segment that the scrub reads.
+        let has_scrubbed =
+            || (Scrape::of(&cluster.nodes[0]).value("dlog_scrub_bytes_total") > 29_500.0 * 33_000.0).then_some(());
+        wait::until("the scrub has read all segments", 10 * wait::LONG, has_scrubbed);
         let bytes = bytes_per_record(&mut cluster, RECORDS);
         eprintln!("a start takes {few:?} of CPU time with 3,000 segments, and {many:?} with 30,000");
         eprintln!("beside 30,000 segments, a record costs {bytes} bytes");

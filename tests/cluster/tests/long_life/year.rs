@@ -97,14 +97,17 @@ impl Year {
             let status = dlog(cluster, "tier status tiered -o json").ok().json();
             month - status[0]["local_start"].as_u64().unwrap_or(0)
         };
-        let objects =
-            || files_below(&self.store).iter().filter(|file| file.iter().any(|part| part == "logs")).count() as u64;
+        // A new leader may upload records again, so the oldest offset in a name counts, and not the objects.
+        let first_offset =
+            |file: PathBuf| file.file_name()?.to_str()?.strip_suffix(".dlog")?.split('-').nth(3)?.parse().ok();
+        let months_stored =
+            || month - files_below(&self.store).into_iter().filter_map(first_offset).min().unwrap_or(month);
         let counts: [(&str, u64, u64, &dyn Fn() -> u64); 10] = [
             ("plain records", 1, 3, &|| months_kept("plain")),
             ("jobs", 1, 3, &|| months_kept("jobs")),
             ("tiered records", month.min(2), 4, &|| months_kept("tiered")),
             ("local records", 1, 3, &months_local),
-            ("objects", 0, 4, &objects),
+            ("months of objects", 0, 4, &months_stored),
             ("values of one key", 1, 2, &|| cluster.consume("compacted", None).len() as u64),
             ("producers", 0, 0, &|| remembered(cluster, "busy").map_or(u64::MAX, |count| count as u64)),
             ("transactional ids", 0, 0, &|| self.rows("transaction list --all")),
@@ -116,7 +119,6 @@ impl Year {
                 left if left <= most => Ok(left),
                 left => Err(format!("{left} are left")),
             });
-            eprintln!("month {month}: {left} {what}");
             assert!(left >= least, "only {left} {what} are left in month {month}");
         }
         wait::until("the last month's records expire", wait::LONG, || {
