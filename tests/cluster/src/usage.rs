@@ -82,6 +82,14 @@ pub fn written_bytes(pid: u32) -> u64 {
     text.lines().find_map(|line| line.strip_prefix("write_bytes: ")?.parse().ok()).expect("the system counts them")
 }
 
+/// The bytes that the process with this id has passed to write calls so far. Unlike [`written_bytes`],
+/// this doesn't depend on the page cache, which charges a whole folio for a change of one block.
+#[track_caller]
+pub fn bytes_in_write_calls(pid: u32) -> u64 {
+    let text = read(&format!("/proc/{pid}/io"));
+    text.lines().find_map(|line| line.strip_prefix("wchar: ")?.parse().ok()).expect("the system counts them")
+}
+
 /// How many files, sockets and the like the process with this id has open.
 #[track_caller]
 pub fn open_files(pid: u32) -> u64 {

@@ -11,7 +11,7 @@ const RECORD_EVERY: Duration = Duration::from_millis(2500);
 const RECORD_BYTES_MAX: u64 = 64_000;
 
 fn written(cluster: &mut Cluster) -> u64 {
-    cluster.nodes.iter_mut().map(|node| usage::written_bytes(node.process().pid())).sum()
+    cluster.nodes.iter_mut().map(|node| usage::bytes_in_write_calls(node.process().pid())).sum()
 }
 
 /// The bytes that a node writes for each of so many records in the topic `rare`.
