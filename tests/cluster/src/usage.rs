@@ -75,14 +75,7 @@ pub fn all_stopped(pid: u32) -> bool {
     threads.flatten().all(|thread| fs::read_to_string(thread.path().join("stat")).is_ok_and(stopped))
 }
 
-/// The bytes that the process with this id has sent to disks so far.
-#[track_caller]
-pub fn written_bytes(pid: u32) -> u64 {
-    let text = read(&format!("/proc/{pid}/io"));
-    text.lines().find_map(|line| line.strip_prefix("write_bytes: ")?.parse().ok()).expect("the system counts them")
-}
-
-/// The bytes that the process with this id has passed to write calls so far. Unlike [`written_bytes`],
+/// The bytes that the process with this id has passed to write calls so far. Unlike `write_bytes`,
 /// this doesn't depend on the page cache, which charges a whole folio for a change of one block.
 #[track_caller]
 pub fn bytes_in_write_calls(pid: u32) -> u64 {
