@@ -141,9 +141,10 @@ chaos: build ## inject crashes, power cuts, damage, network faults (needs root)
 soak: build ## restart random nodes under load (DLOG_SOAK_SECONDS=3600)
 	DLOG_TEST_FULL=1 DLOG_SOAK_SECONDS=$(DLOG_SOAK_SECONDS) $(CARGO) test --workspace --locked --test cluster soak -- --nocapture
 
-long-life: build ## live a year in ten minutes, and measure what the past costs (TEST=year, costs or memory)
+long-life: build ## live a year in ten minutes, and measure what the past costs (TEST=year, costs, memory or hour)
 	@scripts/setup.sh --faults
-	$(CARGO) test --workspace --locked --test cluster -- --nocapture $(patsubst %,long_life::%::long::,$(or $(TEST),year costs memory))
+	DLOG_SOAK_SECONDS=$(DLOG_SOAK_SECONDS) $(CARGO) test --workspace --locked --test cluster -- --nocapture \
+		$(patsubst %,long_life::%::long::,$(or $(TEST),year costs memory))
 
 lifecycle: build sql ## check random operations against a model (MINUTES=30)
 	DLOG_LIFECYCLE_SECONDS=$$(($(MINUTES) * 60)) $(CARGO) test --workspace --locked --test cluster lifecycle::fresh_seeds -- --ignored --nocapture

@@ -3,6 +3,7 @@
 mod calendar;
 mod costs;
 mod groups;
+mod hour;
 mod memory;
 mod producers;
 mod year;

@@ -23,7 +23,7 @@ mod overtaken_reads;
 mod produce_ends;
 mod released_readers;
 pub mod s3;
-mod soak;
+pub mod soak;
 mod tier;
 mod turnover;
 mod unread;

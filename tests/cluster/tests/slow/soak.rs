@@ -15,6 +15,7 @@ use load::{Load, PARTITIONS, TOPIC};
 use std::fmt::Write as _;
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 /// A line of figures at least so often.
@@ -22,7 +23,7 @@ const TELL_EVERY: Duration = Duration::from_secs(30);
 /// The greatest time for which a node stays down.
 const DOWN_MS_MAX: usize = 1500;
 
-fn duration() -> Duration {
+pub fn duration() -> Duration {
     let given = std::env::var("DLOG_SOAK_SECONDS").ok();
     let given = given.map(|text| text.parse().unwrap_or_else(|_| panic!("DLOG_SOAK_SECONDS is {text:?}")));
     Duration::from_secs(given.unwrap_or_else(|| short_or_full(40, 600)))
@@ -43,8 +44,7 @@ fn wait_for_progress(load: &Load) {
 
 /// Ends one node, in good order or not, and starts it again, at once or after the others have
 /// carried everything for a while.
-fn restart_one(cluster: &mut Cluster, random: &mut Random, load: &Load) -> String {
-    let node = random.below(cluster.nodes.len());
+pub fn restart_one(cluster: &mut Cluster, node: usize, random: &mut Random, load: &Load) -> String {
     let name = cluster.nodes[node].name().to_string();
     let how = if random.below(2) == 0 {
         cluster.nodes[node].kill();
@@ -86,7 +86,7 @@ fn torment(cluster: &mut Cluster, random: &mut Random, load: &Load, samples: &mu
     let (mut restarts, mut told) = (0, began);
     while began.elapsed() < duration {
         let turn = Instant::now();
-        let last = restart_one(cluster, random, load);
+        let last = restart_one(cluster, random.below(cluster.nodes.len()), random, load);
         restarts += 1;
         std::thread::sleep(interval.saturating_sub(turn.elapsed()));
         samples.take(cluster, load.notes_bytes());
@@ -116,12 +116,10 @@ fn save(dir: &Path, verdict: &Verdict, history: &History, errors: &[String]) {
     }
 }
 
-#[test]
-fn restarts_lose_double_and_reorder_nothing_and_everything_stays_flat() {
-    let mut turn = Turn::alone("soak");
-    turn.keep_if_failed();
-    let mut random = Random::new("soak");
-    let mut cluster = Cluster::start_each(turn.dir(), &[&["--rack", "r1"], &["--rack", "r2"], &["--rack", "r3"]]);
+/// Starts three nodes with these flags, and the thread of the load.
+pub fn start(turn: &Turn, flags: &[&str]) -> (Cluster, &'static Load, JoinHandle<()>) {
+    let [first, second, third] = ["r1", "r2", "r3"].map(|rack| [flags, &["--rack", rack]].concat());
+    let cluster = Cluster::start_each(turn.dir(), &[&first, &second, &third]);
     let retention = format!("retention.bytes={}", flat::RETENTION_BYTES);
     let segment = format!("segment.bytes={}", flat::SEGMENT_BYTES);
     cluster.create_topic(TOPIC, PARTITIONS, &["--replicas", "3", "--config", &retention, "--config", &segment]);
@@ -133,14 +131,14 @@ fn restarts_lose_double_and_reorder_nothing_and_everything_stays_flat() {
         runtime.block_on(load::run(load, names, "r2"));
     });
     wait_for_progress(load);
-    let mut samples = Samples::default();
-    let began = Instant::now();
-    let restarts = torment(&mut cluster, &mut random, load, &mut samples);
+    (cluster, load, loading)
+}
+
+/// Ends the load, and checks all that its writers and readers have seen.
+pub fn check_history(turn: &Turn, cluster: &Cluster, load: &Load, loading: JoinHandle<()>) {
     load.stop_writers();
     cluster.wait_healthy();
     loading.join().expect("the load doesn't panic");
-    // Nothing is measured after the load: at its end the readers read everything once more.
-    tell(began, restarts, "none", load, &samples);
 
     let history = load.take_history();
     let verdict = history::check(&history);
@@ -159,10 +157,22 @@ fn restarts_lose_double_and_reorder_nothing_and_everything_stays_flat() {
     let few = &verdict.anomalies[..verdict.anomalies.len().min(20)];
     assert!(few.is_empty(), "{} anomalies, among them {few:#?}", verdict.anomalies.len());
     assert!(errors.is_empty(), "callers were told of {} errors: {:#?}", errors.len(), &errors[..errors.len().min(20)]);
-    assert!(restarts >= 3 && verdict.told[0] > 1000, "{restarts} restarts, {} acked: too little", verdict.told[0]);
+    assert!(verdict.told[0] > 1000, "{} acked: too little", verdict.told[0]);
     assert_eq!(verdict.told[1..], [0, 0], "rejected and unknown");
     let rounds = [&load.churned, &load.committed, &load.linearizable].map(|count| count.load(Ordering::Relaxed));
     assert!(rounds.iter().all(|rounds| *rounds > 3), "too few rounds: {rounds:?}");
+}
+
+#[test]
+fn restarts_lose_double_and_reorder_nothing_and_everything_stays_flat() {
+    let mut turn = Turn::alone("soak");
+    turn.keep_if_failed();
+    let (mut cluster, load, loading) = start(&turn, &[]);
+    let mut samples = Samples::default();
+    // Nothing is measured after the load: at its end the readers read everything once more.
+    let restarts = torment(&mut cluster, &mut Random::new("soak"), load, &mut samples);
+    check_history(&turn, &cluster, load, loading);
+    assert!(restarts >= 3, "only {restarts} restarts");
     samples.assert_flat();
     flat::assert_disks(&cluster);
     cluster.finish();
