@@ -330,6 +330,11 @@ pub fn entries(dir: &Path) -> Vec<PathBuf> {
     found
 }
 
+/// The files in a folder and in all folders below it.
+pub fn files_below(dir: &Path) -> Vec<PathBuf> {
+    entries(dir).into_iter().flat_map(|path| if path.is_dir() { files_below(&path) } else { vec![path] }).collect()
+}
+
 fn name_of(path: &Path) -> String {
     path.file_name().unwrap_or_default().to_string_lossy().into_owned()
 }

@@ -75,12 +75,20 @@ pub fn all_stopped(pid: u32) -> bool {
     threads.flatten().all(|thread| fs::read_to_string(thread.path().join("stat")).is_ok_and(stopped))
 }
 
-/// The bytes that the process with this id has passed to write calls so far. Unlike `write_bytes`,
-/// this doesn't depend on the page cache, which charges a whole folio for a change of one block.
+/// The bytes that the process with this id has written to disks so far. A change of one block counts
+/// as its whole folio in the page cache, so call [`drop_page_cache`] before measuring small writes.
 #[track_caller]
-pub fn bytes_in_write_calls(pid: u32) -> u64 {
+pub fn bytes_written(pid: u32) -> u64 {
     let text = read(&format!("/proc/{pid}/io"));
-    text.lines().find_map(|line| line.strip_prefix("wchar: ")?.parse().ok()).expect("the system counts them")
+    text.lines().find_map(|line| line.strip_prefix("write_bytes: ")?.parse().ok()).expect("the system counts them")
+}
+
+/// Removes the files below a folder from the page cache, as far as they are synced.
+pub fn drop_page_cache(dir: &Path) {
+    // A node may remove a file meanwhile.
+    for file in crate::cluster::files_below(dir).into_iter().flat_map(fs::File::open) {
+        rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed).expect("an ordinary file");
+    }
 }
 
 /// How many files, sockets and the like the process with this id has open.

@@ -9,10 +9,9 @@ mod producers;
 mod year;
 
 use dlog_client::Login;
-use dlog_cluster_tests::cluster::{entries, partitions};
+use dlog_cluster_tests::cluster::{files_below, partitions};
 use dlog_cluster_tests::kafka::Kafka;
 use dlog_cluster_tests::{Cluster, Verb};
-use std::path::{Path, PathBuf};
 
 /// A node with these flags looks for expired groups, ids and producers every second.
 const QUICK_EXPIRY: [&str; 2] = ["--expiry-check-interval", "1s"];
@@ -31,8 +30,4 @@ fn log_start(cluster: &Cluster, topic: &str) -> u64 {
 fn at_leader(cluster: &Cluster, topic: &str) -> Kafka {
     let login = cluster.login.as_ref().map(|file| Login::read(file.with_file_name(APP_LOGIN)).expect("a login"));
     Kafka::with_login(&cluster.nodes[cluster.index_of(&cluster.leader_of(topic, 0))], login.as_ref())
-}
-
-fn files_below(dir: &Path) -> Vec<PathBuf> {
-    entries(dir).into_iter().flat_map(|path| if path.is_dir() { files_below(&path) } else { vec![path] }).collect()
 }

@@ -11,7 +11,7 @@ const RECORD_EVERY: Duration = Duration::from_millis(2500);
 const RECORD_BYTES_MAX: u64 = 64_000;
 
 fn written(cluster: &mut Cluster) -> u64 {
-    cluster.nodes.iter_mut().map(|node| usage::bytes_in_write_calls(node.process().pid())).sum()
+    cluster.nodes.iter_mut().map(|node| usage::bytes_written(node.process().pid())).sum()
 }
 
 /// The bytes that a node writes for each of so many records in the topic `rare`.
@@ -19,6 +19,7 @@ pub fn bytes_per_record(cluster: &mut Cluster, records: u32) -> u64 {
     let mut before = 0;
     wait::until("the journals and the ballast are prepared", 3 * wait::LONG, || {
         sleep(3 * RECORD_EVERY);
+        cluster.nodes.iter().for_each(|node| usage::drop_page_cache(&node.options().data_dir));
         (std::mem::replace(&mut before, written(cluster)) + 200_000 > before).then_some(())
     });
     let began = Instant::now();
