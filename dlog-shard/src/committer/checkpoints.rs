@@ -19,7 +19,8 @@ pub(super) struct Checkpoints {
     pub(super) failed: bool,
     /// Retention has ended a segment, which the journal doesn't record. A crash would add later records to it.
     pub(super) lack_segment_end: bool,
-    /// The bytes of checkpoints that weren't made up for when the last one ended, less those of later records.
+    /// Each checkpoint adds its bytes, and records subtract theirs. `excess_at` also subtracts the
+    /// bytes that the rate has allowed since `ended`.
     excess: u64,
     bytes_per_second: u64,
 }
