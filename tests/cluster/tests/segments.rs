@@ -50,7 +50,8 @@ fn a_deleted_topic_gives_its_space_back_in_steps() {
     let turn = Turn::take("trash");
     let cluster = Cluster::start_with(&turn, 1, &["--disk-reserve", "1MiB"]);
     cluster.create_topic("t", 1, &[]);
-    cluster.dlog(["produce", "t"]).stdin(format!("{:1000}\n", 0).repeat(3000)).ok();
+    // Large writes would begin a second segment.
+    cluster.dlog(["produce", "t", "--batch-bytes", "64KiB"]).stdin(format!("{:1000}\n", 0).repeat(3000)).ok();
     let segment = wait::until("the records are in a segment", wait::LONG, || {
         let mut files = cluster.log_files().into_iter().flat_map(std::fs::File::open);
         files.find(|file| file.metadata().is_ok_and(|found| found.len() > 3_000_000))
