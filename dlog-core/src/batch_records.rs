@@ -1,9 +1,9 @@
 //! Decodes and checks the records of a batch.
 
 use crate::batch::{BATCH_HEADER_BYTES, BatchError, BatchHeader, BatchLimits, TimestampType, validate};
-use crate::limits::{STORED_DECOMPRESSED_BYTES_MAX, decompressed_bytes_max};
+use crate::limits::STORED_DECOMPRESSED_BYTES_MAX;
 use crate::record::{RecordSpan, Rules};
-use crate::{Codec, CodecError, Offset, Record, SizeClass, TimestampMs};
+use crate::{Codec, Offset, Record, SizeClass, TimestampMs};
 use bytes::Bytes;
 
 /// A record with its offset.
@@ -50,7 +50,7 @@ pub(crate) fn decode_records_within(bytes: &Bytes, max: usize) -> Result<Records
     }
     let records = match header.codec() {
         Codec::None => bytes.slice(BATCH_HEADER_BYTES..),
-        codec => decompress_stored(codec, &bytes[BATCH_HEADER_BYTES..], max)?.into(),
+        codec => codec.decompress(&bytes[BATCH_HEADER_BYTES..], max)?.into(),
     };
     Ok(Records { header, bytes: records, at: 0, number: 0, failed: false })
 }
@@ -74,8 +74,8 @@ pub fn validate_records(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
 /// most `memory_max` bytes, and never more than the class allows.
 ///
 /// # Errors
-/// [`BatchError`] says what is wrong, and in which record. [`CodecError::TooLarge`] names the lower
-/// of the two limits.
+/// [`BatchError`] says what is wrong, and in which record. [`crate::CodecError::TooLarge`] names the
+/// lower of the two limits.
 pub fn check_records(
     header: &BatchHeader,
     batch: &[u8],
@@ -120,16 +120,6 @@ pub(crate) fn check_each(
 pub fn check_compressed(header: &BatchHeader, batch: &[u8], class: SizeClass) -> Result<usize, BatchError> {
     let compressed = &batch[BATCH_HEADER_BYTES..];
     Ok(header.codec().declared_bytes(compressed, class.decompressed_bytes_max(compressed.len()))?)
-}
-
-/// Tries the limit of admission first, because zstd allocates up to the limit if a frame declares
-/// no size.
-fn decompress_stored(codec: Codec, compressed: &[u8], max: usize) -> Result<Vec<u8>, CodecError> {
-    let admitted = decompressed_bytes_max(compressed.len());
-    match codec.decompress(compressed, admitted.min(max)) {
-        Err(CodecError::TooLarge { .. }) if admitted < max => codec.decompress(compressed, max),
-        done => done,
-    }
 }
 
 /// The position and the time stamp of the next record.

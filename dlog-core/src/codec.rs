@@ -8,6 +8,7 @@
 //! never exceeds the given bound.
 
 use crate::{lz4, snappy};
+use std::cell::RefCell;
 use std::fmt;
 use std::io::{self, BufReader, Read, Write};
 use std::str::FromStr;
@@ -17,11 +18,19 @@ use zstd::zstd_safe::{DCtx, get_error_name, zstd_sys::ZSTD_ErrorCode};
 const GZIP_LEVEL: u32 = 6;
 /// The compression level of zstd, the same as zstd's own default and Kafka's.
 const ZSTD_LEVEL: i32 = 3;
-/// The bytes of output that are decompressed in one step: one lz4 block. The output can exceed its
-/// bound by this much before the excess is found.
-const CHUNK_BYTES: usize = 64 * 1024;
-/// The magic number of an lz4 frame. Frames of the legacy format have another one and are refused.
-pub(crate) const LZ4_MAGIC: [u8; 4] = 0x184D_2204u32.to_le_bytes();
+/// A declared size is believed up to this many times the input. Beyond that, the output must show it.
+const DECLARED_RATIO_MAX: usize = 64;
+/// Zstd without a declared size first gets this many times its bytes, which most JSON fits.
+const ZSTD_FIRST_RATIO: usize = 16;
+/// The factor by which its room grows after each try. It is large, since unused room isn't touched.
+const ZSTD_GROWTH: usize = 8;
+/// [`Codec::reader`] decompresses up to this many bytes at once.
+const READ_AT_ONCE_BYTES: usize = 1 << 20;
+
+thread_local! {
+    /// A new decoder would cost more than a small batch does. It keeps nothing of earlier frames.
+    static ZSTD_DECODER: RefCell<DCtx<'static>> = RefCell::new(DCtx::create());
+}
 
 /// The compression of a batch's records. The numbers are Kafka's, in bits 0 to 2 of a batch's
 /// attributes.
@@ -111,9 +120,9 @@ impl Codec {
         }
     }
 
-    /// Decompresses `input` to at most `max` bytes. Memory is allocated as the output grows, so a
-    /// small input with a false size costs at most `max` and the decoder's own memory (gzip: 32
-    /// KiB, lz4: at most 13 MiB, zstd: 200 KiB, whatever window its frames request).
+    /// Decompresses `input` to at most `max` bytes. Memory follows the input and the output,
+    /// whatever sizes a header announces. Gzip's decoder adds 43 KiB, and each thread keeps one of
+    /// about 100 KiB for zstd.
     ///
     /// # Errors
     /// [`CodecError`]; bytes behind the end of the compressed data are [`CodecError::Damaged`].
@@ -123,15 +132,27 @@ impl Codec {
             Codec::None => Ok(input.to_vec()),
             Codec::Gzip => self.gzip_decompress(input, max),
             Codec::Snappy => snappy::decompress(input, max),
-            Codec::Lz4 => lz4::decompress_usual(input, max).map_or_else(|| self.lz4_decompress(input, max), Ok),
+            Codec::Lz4 => lz4::decompress(input, max),
             Codec::Zstd => self.zstd_decompress(input, max),
         }
     }
 
-    /// Decompresses `input` while it is read, up to `max` bytes. Only the decoder's window is held
-    /// in memory, except with snappy, whose output is at most 22 times its input.
+    /// Decompresses `input` while it is read, up to `max` bytes. Of a large output, only the
+    /// decoder's window is held in memory, except with snappy, whose output is at most 22 times its input.
     pub(crate) fn reader(self, input: &[u8], max: usize) -> Result<impl Read, CodecError> {
-        let reader: Box<dyn Read> = match self {
+        // A streaming decoder allocates the window that the header announces, however small the batch is.
+        let reader = if matches!(self, Codec::Gzip | Codec::Lz4 | Codec::Zstd)
+            && let Ok(output) = self.decompress(input, READ_AT_ONCE_BYTES)
+        {
+            Box::new(io::Cursor::new(output))
+        } else {
+            self.stream(input, max)?
+        };
+        Ok(reader.take(max as u64))
+    }
+
+    fn stream(self, input: &[u8], max: usize) -> Result<Box<dyn Read + '_>, CodecError> {
+        Ok(match self {
             Codec::None => Box::new(input),
             Codec::Gzip => Box::new(BufReader::new(flate2::bufread::MultiGzDecoder::new(input))),
             Codec::Snappy => Box::new(io::Cursor::new(snappy::decompress(input, max)?)),
@@ -139,84 +160,78 @@ impl Codec {
             Codec::Zstd => {
                 Box::new(BufReader::new(zstd::Decoder::with_buffer(input).map_err(|error| self.damaged(&error))?))
             }
-        };
-        Ok(reader.take(max as u64))
+        })
     }
 
+    /// The decoder isn't kept, because its reset would zero the same window that a new one does.
     fn gzip_decompress(self, input: &[u8], max: usize) -> Result<Vec<u8>, CodecError> {
         if input.is_empty() {
             return Err(self.damaged(&"it is empty"));
         }
-        self.read_bounded(&mut flate2::bufread::MultiGzDecoder::new(input), input.len(), max)
-    }
-
-    fn lz4_decompress(self, input: &[u8], max: usize) -> Result<Vec<u8>, CodecError> {
-        if !input.starts_with(&LZ4_MAGIC) {
-            return Err(self.damaged(&"it doesn't begin with an lz4 frame"));
-        }
-        let mut decoder = lz4_flex::frame::FrameDecoder::new(Input { rest: input, read_past_end: false });
-        let output = self.read_bounded(&mut decoder, input.len(), max)?;
-        let whole = input;
-        let input = decoder.into_inner();
-        // The decoder accepts the end of the input as the end of the frame, even if the end mark is
-        // missing.
-        if input.read_past_end {
-            return Err(self.damaged(&"the frame has no end mark"));
-        }
-        match input.rest {
-            // It also takes an empty block for the end mark.
-            [] => self.check(whole, max).map(|()| output),
-            _ => Err(self.damaged(&"bytes follow the end of the frame")),
-        }
+        let expected = (gzip_last_member_bytes(input) as usize).min(input.len().saturating_mul(DECLARED_RATIO_MAX));
+        self.read_bounded(&mut flate2::bufread::MultiGzDecoder::new(input), expected, max)
     }
 
     /// Decompresses in one pass, so that the output itself is the window. A streaming decoder would
     /// need a window of up to 128 MiB, even for a small input, if the encoder used its highest
     /// level and didn't know the size.
     fn zstd_decompress(self, input: &[u8], max: usize) -> Result<Vec<u8>, CodecError> {
-        let says = zstd::bulk::Decompressor::upper_bound(input);
-        let mut output = Vec::with_capacity(says.map_or(max, |says| says.min(max)));
-        let result = DCtx::create().decompress(&mut output, input);
+        let declared = zstd::bulk::Decompressor::upper_bound(input);
+        let room_max = declared.map_or(max, |declared| declared.min(max));
+        let ratio = if declared.is_some() { DECLARED_RATIO_MAX } else { ZSTD_FIRST_RATIO };
+        let mut room = room_max.min(input.len().saturating_mul(ratio));
         let is_full = |code: usize| code.wrapping_neg() == ZSTD_ErrorCode::ZSTD_error_dstSize_tooSmall as usize;
-        match result {
-            Err(code) if is_full(code) && says.is_none_or(|says| says > max) => {
-                Err(CodecError::TooLarge { codec: self, max })
-            }
-            Err(code) => Err(self.damaged(&get_error_name(code))),
-            Ok(bytes) if bytes > max => Err(CodecError::TooLarge { codec: self, max }),
-            Ok(_) => {
-                output.shrink_to_fit();
-                Ok(output)
+        loop {
+            let mut output = Vec::with_capacity(room);
+            match ZSTD_DECODER.with_borrow_mut(|decoder| decoder.decompress(&mut output, input)) {
+                Err(code) if is_full(code) && room < room_max => room = room_max.min(room.saturating_mul(ZSTD_GROWTH)),
+                Err(code) if is_full(code) && declared.is_none_or(|declared| declared > max) => {
+                    return Err(CodecError::TooLarge { codec: self, max });
+                }
+                Err(code) => return Err(self.damaged(&get_error_name(code))),
+                Ok(bytes) if bytes > max => return Err(CodecError::TooLarge { codec: self, max }),
+                Ok(_) => {
+                    output.shrink_to_fit();
+                    return Ok(output);
+                }
             }
         }
     }
 
-    /// Reads to the end, or until the output exceeds `max` bytes. The buffer is never much larger
-    /// than the output.
-    fn read_bounded(self, decoder: &mut impl Read, input_bytes: usize, max: usize) -> Result<Vec<u8>, CodecError> {
-        let mut output = Vec::with_capacity(input_bytes.saturating_mul(4).min(max) + CHUNK_BYTES);
+    /// Reads to the end, or until the output exceeds `max` bytes.
+    fn read_bounded(self, decoder: &mut impl Read, expected: usize, max: usize) -> Result<Vec<u8>, CodecError> {
+        // One byte more shows whether the output ends there.
+        let (mut output, mut room) = (Vec::new(), expected.min(max) + 1);
         loop {
-            let have = output.len();
-            if output.capacity() - have < CHUNK_BYTES {
-                // Doubles, so that growing costs each byte a constant number of copies, but not far
-                // beyond `max`.
-                output.reserve_exact(have.min(max - have) + CHUNK_BYTES);
-            }
-            output.resize(have + CHUNK_BYTES, 0);
-            let read = decoder.read(&mut output[have..]).map_err(|error| self.damaged(&error))?;
-            output.truncate(have + read);
-            if read == 0 {
+            output.reserve_exact(room);
+            let read = decoder.take(room as u64).read_to_end(&mut output).map_err(|error| self.damaged(&error))?;
+            if read < room {
                 return Ok(output);
             }
             if output.len() > max {
                 return Err(CodecError::TooLarge { codec: self, max });
             }
+            room = output.len().min(max - output.len()) + 1;
         }
     }
 
-    fn damaged(self, reason: &dyn fmt::Display) -> CodecError {
+    pub(crate) fn damaged(self, reason: &dyn fmt::Display) -> CodecError {
         CodecError::Damaged { codec: self, reason: reason.to_string() }
     }
+}
+
+/// Makes room for `more` bytes, which must not take the output beyond `max`. It doubles the room up to
+/// that bound, so that growing costs each byte a constant number of copies.
+pub(crate) fn reserve(output: &mut Vec<u8>, more: usize, max: usize) {
+    let have = output.len();
+    if more > output.capacity() - have {
+        output.reserve_exact(more.max(have.min(max - have)));
+    }
+}
+
+/// The content size that the last gzip member declares, modulo 2^32.
+pub(crate) fn gzip_last_member_bytes(input: &[u8]) -> u32 {
+    input.last_chunk().map_or(0, |length| u32::from_le_bytes(*length))
 }
 
 fn gzip_compress(input: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
@@ -242,19 +257,6 @@ fn zstd_compress(input: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
     let written = zstd::bulk::compress_to_buffer(input, &mut out[start..], ZSTD_LEVEL);
     out.truncate(start + written.as_ref().copied().unwrap_or(0));
     written.map(|_| ())
-}
-
-/// The compressed bytes, and whether a decoder tried to read past their end.
-struct Input<'a> {
-    rest: &'a [u8],
-    read_past_end: bool,
-}
-
-impl Read for Input<'_> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.read_past_end |= self.rest.is_empty() && !buffer.is_empty();
-        self.rest.read(buffer)
-    }
 }
 
 impl fmt::Display for Codec {

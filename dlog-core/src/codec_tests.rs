@@ -138,7 +138,7 @@ fn bombs_stop_at_the_bound() {
     assert_eq!(decompressed_bytes_max(usize::MAX), DECOMPRESSED_BYTES_MAX);
 }
 
-/// Output without end, in pieces of any size: no more is read than the bound and one chunk.
+/// Output without end, in pieces of any size: no more is read than the bound and one byte.
 #[test]
 fn endless_output_is_read_only_to_the_bound() {
     struct Endless {
@@ -152,11 +152,11 @@ fn endless_output_is_read_only_to_the_bound() {
             Ok(bytes)
         }
     }
-    for (piece, max) in [(1, 1000), (1000, 0), (CHUNK_BYTES, MIB), (usize::MAX, MIB + 1)] {
+    for (piece, max) in [(1, 1000), (1000, 0), (1 << 16, MIB), (usize::MAX, MIB + 1)] {
         let mut endless = Endless { piece, given: 0 };
         let result = Codec::Zstd.read_bounded(&mut endless, 10, max);
         assert_eq!(result, Err(CodecError::TooLarge { codec: Codec::Zstd, max }));
-        assert!(endless.given <= max + CHUNK_BYTES, "{} bytes were read for a bound of {max}", endless.given);
+        assert!(endless.given <= max + 1, "{} bytes were read for a bound of {max}", endless.given);
     }
 }
 
@@ -166,7 +166,7 @@ fn memory_follows_the_output() {
     for codec in COMPRESSING {
         let output = codec.decompress(&compress(codec, &input), 64 * MIB).expect("own bytes");
         assert_eq!(output.len(), input.len());
-        assert!(output.capacity() <= 2 * input.len() + 2 * CHUNK_BYTES, "{} bytes held", output.capacity());
+        assert!(output.capacity() <= 2 * input.len(), "{} bytes held", output.capacity());
     }
 }
 
@@ -220,7 +220,7 @@ proptest! {
         let magics: [(Codec, &[u8]); 4] = [
             (Codec::Gzip, &[0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff]),
             (Codec::Snappy, b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01\0\0"),
-            (Codec::Lz4, &LZ4_MAGIC),
+            (Codec::Lz4, &lz4::MAGIC),
             (Codec::Zstd, &[0x28, 0xb5, 0x2f, 0xfd]),
         ];
         for (codec, magic) in magics {
@@ -233,19 +233,19 @@ proptest! {
         }
     }
 
-    /// A node checks a batch with one of them, and a reader may use the other.
+    /// Zstd tries small buffers first, so it must never take a full one for damage.
     #[test]
-    fn both_lz4_decoders_accept_the_same_frames(
-        piece in proptest::collection::vec(any::<u8>(), 0..300),
-        copies in prop_oneof![0usize..4, 200usize..600],
-        damage in proptest::option::of((any::<prop::sample::Index>(), any::<u8>())),
-        max in prop_oneof![0usize..2_000, Just(MIB)],
+    fn a_zstd_stream_without_room_is_too_large(
+        seed in any::<u64>(),
+        bytes in 1usize..400_000,
+        letters in 1..=u8::MAX,
+        max in any::<proptest::sample::Index>(),
     ) {
-        let mut frame = compress(Codec::Lz4, &piece.repeat(copies));
-        if let Some((at, byte)) = damage {
-            *at.get_mut(&mut frame[7..]) = byte;
-        }
-        prop_assert_eq!(lz4::decompress_usual(&frame, max), Codec::Lz4.lz4_decompress(&frame, max).ok());
+        let mut random = fastrand::Rng::with_seed(seed);
+        let input = Vec::from_iter((0..bytes).map(|_| random.u8(..letters)));
+        let (stream, max) = (zstd::encode_all(&input[..], 1).expect("into memory"), max.index(bytes));
+        prop_assert_eq!(Codec::Zstd.decompress(&stream, max), Err(CodecError::TooLarge { codec: Codec::Zstd, max }));
+        prop_assert!(Codec::Zstd.decompress(&stream, usize::MAX) == Ok(input));
     }
 
     /// Well-formed lz4 headers of every kind (block sizes, linked blocks, checksums) before

@@ -12,7 +12,7 @@
 //! for it, against the caller's bound and against [`block_bytes_max`], the most that a block of its
 //! length can decompress to.
 
-use crate::codec::CodecError;
+use crate::codec::{CodecError, reserve};
 use std::fmt;
 
 /// The first bytes of xerial's framing. No valid block begins with them: after the size (`82 53`)
@@ -90,11 +90,7 @@ fn says_in_block(block: &[u8], start: usize, max: usize) -> Result<usize, CodecE
 fn append_block(block: &[u8], output: &mut Vec<u8>, max: usize) -> Result<(), CodecError> {
     let start = output.len();
     let says = says_in_block(block, start, max)?;
-    if says > output.capacity() - start {
-        // Doubles, so that growing costs each byte a constant number of copies, but not beyond
-        // `max`.
-        output.reserve_exact(says.max(start.min(max - start)));
-    }
+    reserve(output, says, max);
     output.resize(start + says, 0);
     let bytes = snap::raw::Decoder::new().decompress(block, &mut output[start..]).map_err(|error| damaged(&error))?;
     debug_assert_eq!(bytes, says, "a decoder that succeeds has filled what the block says");

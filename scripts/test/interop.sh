@@ -8,6 +8,7 @@
 #   scripts/test/interop.sh --judge [-k WORD]   compares SQL with a real PostgreSQL instead; needs that, Java, Maven and npm
 #   scripts/test/interop.sh --measure WHAT [ARG…]   measures compaction, groups, mirror, queues, schemas, tables or transactions instead of testing
 #   scripts/test/interop.sh --make-golden    writes tests/interop/golden anew
+#   scripts/test/interop.sh --record         writes tests/data/client-batches.zst anew; needs Java, Maven and Go
 #   scripts/test/interop.sh --fetch          only installs the packages of the three suites that CI runs
 #
 # Where the packages can't be had, it says so in a line that begins with *** SKIPPED, and passes.
@@ -74,6 +75,13 @@ if [ "${1:-}" = --judge ]; then
     [ -d "$venv/node_modules/pg" ] || npm install --silent --no-audit --no-fund --ignore-scripts --prefix "$venv" pg@8.23.1
     export DLOG_BIN DLOG_PGJDBC="$build_dir/pgjdbc/*" NODE_PATH=$venv/node_modules
     exec "$venv/bin/python" tests/interop/run.py judge_sql.py "${@:2}"
+fi
+
+if [ "${1:-}" = --record ]; then
+    java=$(scripts/fetch/java-client.sh 4.3.0)
+    go=$(scripts/fetch/kafka-go.sh)
+    export DLOG_BIN
+    exec "$venv/bin/python" tests/interop/batches/record_clients.py "$java" "$go/client"
 fi
 
 if [ "${1:-}" = --measure ]; then

@@ -32,6 +32,10 @@ func (f franz) write(topic string, records iter.Seq[record], failed func(error))
 		// Otherwise it would hide a broken sequence by starting a new one.
 		kgo.StopProducerOnDataLossDetected(),
 	}
+	if f.batchRecords() > 0 {
+		// The flush below ends the wait.
+		options = append(options, kgo.ProducerLinger(time.Minute))
+	}
 	if !f.idempotent() {
 		options = append(options, kgo.DisableIdempotentWrite())
 	}

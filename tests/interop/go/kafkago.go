@@ -24,7 +24,8 @@ func (k kafkaGo) write(topic string, records iter.Seq[record], failed func(error
 		Balancer:        kafka.BalancerFunc(func(kafka.Message, ...int) int { return 0 }),
 		RequiredAcks:    kafka.RequiredAcks(k.acks()),
 		Compression:     kafka.Compression(k.codec()),
-		BatchSize:       queued,
+		BatchSize:       max(queued, k.batchRecords()),
+		BatchBytes:      int64(max(1<<20, k.batchBytes())),
 		MaxAttempts:     retries,
 		WriteBackoffMax: backoff,
 		BatchTimeout:    time.Millisecond,
@@ -45,6 +46,9 @@ func (k kafkaGo) write(topic string, records iter.Seq[record], failed func(error
 	}()
 	for first := range waiting {
 		batch := []kafka.Message{first}
+		for len(batch) < k.batchRecords() {
+			batch = append(batch, <-waiting)
+		}
 		for len(waiting) > 0 && len(batch) < queued && (len(batch)+1)*len(first.Value) <= k.batchBytes() {
 			batch = append(batch, <-waiting)
 		}

@@ -51,6 +51,14 @@ func (s settings) batchBytes() int {
 	return 1_000_000
 }
 
+// How many records a batch waits for, as in librdkafka; 0 if it doesn't wait.
+func (s settings) batchRecords() int {
+	if count, given := s["batch.num.messages"]; given {
+		return int(number(count))
+	}
+	return 0
+}
+
 // The codec's number in a record batch.
 func (s settings) codec() int {
 	return map[string]int{"none": 0, "gzip": 1, "snappy": 2, "lz4": 3, "zstd": 4}[s["compression.type"]]

@@ -26,6 +26,7 @@ func (s saramaClient) write(topic string, records iter.Seq[record], failed func(
 	config.Producer.RequiredAcks = sarama.RequiredAcks(s.acks())
 	config.Producer.Compression = sarama.CompressionCodec(s.codec())
 	config.Producer.MaxMessageBytes = s.batchBytes()
+	config.Producer.Flush.Messages = s.batchRecords()
 	config.Producer.Return.Successes = true
 	config.Producer.Retry.Max, config.Producer.Retry.Backoff = retries, backoff
 	if s.idempotent() {

@@ -11,6 +11,8 @@
 //! header <name> <value>                       of the record above
 //! ```
 
+pub mod recorded;
+
 use bytes::Bytes;
 use dlog_core::{Codec, Header, ProducerId, ProducerSequence, Record, TimestampMs};
 use std::path::{Path, PathBuf};

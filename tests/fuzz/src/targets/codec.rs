@@ -12,7 +12,7 @@ pub(super) const CODEC: Target = Target {
     // outside.
     fix: Fix::Nothing,
     check,
-    // 8 MiB of output while it doubles, lz4's window and the test's own copy.
+    // 8 MiB of output while it doubles, and the test's own copy.
     memory: 48 * MIB,
     runs: 9600,
 };
@@ -30,6 +30,11 @@ fn seeds() -> Vec<Vec<u8>> {
     }
     // As librdkafka writes snappy: one bare block, here a literal of three bytes.
     seeds.push(vec![Codec::Snappy.number(), 3, 8, b'a', b'b', b'c']);
+    // As Go's clients write lz4: blocks of up to 4 MiB, and a checksum of the content.
+    let frame = b"\x04\x22\x4d\x18\x64\x70\xb9\x0b\0\0\0\x1fa\x01\0\xaf\x50aaaaa\0\0\0\0\x47\x6f\x28\x78";
+    seeds.push([&[Codec::Lz4.number()][..], frame].concat());
+    // As Java's client writes zstd: a window of 2 MiB and no size, here before 1,000 times `a`.
+    seeds.push(vec![Codec::Zstd.number(), 0x28, 0xb5, 0x2f, 0xfd, 0, 0x58, 0x43, 0x1f, 0, b'a']);
     seeds
 }
 
