@@ -9,7 +9,7 @@ use crate::base::errors::shutting_down;
 use bytes::Bytes;
 use dlog_core::batch::{BATCH_HEADER_BYTES, BatchError, BatchHeader, check_compressed, check_records, compress};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
-use dlog_core::limits::{DECOMPRESSED_BYTES_MAX, DECOMPRESSION_FREE_BYTES, MIB};
+use dlog_core::limits::{DECOMPRESSED_BYTES_MAX, DECOMPRESSION_FREE_BYTES, KIB, MIB};
 use dlog_core::{Codec, CodecError, SizeClass, TimestampMs};
 use std::num::NonZero;
 use std::sync::{Arc, LazyLock};
@@ -19,6 +19,11 @@ use tokio::time::Instant;
 /// The limit of the first lane. Uncompressed batches up to this size are checked in place: that
 /// needs no memory, and reads only the lengths of keys and values.
 const SMALL_BYTES: usize = MIB;
+/// Compressed batches are checked in place while their records fit this size, which is twice Java's
+/// default batch. The way to another thread and back would cost about as much as the check.
+const IN_PLACE_BYTES: usize = 32 * KIB;
+/// Gzip is several times slower, and each few bytes of it can make the decoder build new tables.
+const IN_PLACE_GZIP_BYTES: usize = KIB;
 /// The compression ratio that is assumed if a batch declares no size.
 const USUAL_RATIO: usize = 4;
 
@@ -79,6 +84,15 @@ impl Lanes {
             (_, 0) => batch.len() * USUAL_RATIO,
             (_, declared) => declared,
         };
+        let in_place = if header.codec() == Codec::Gzip { IN_PLACE_GZIP_BYTES } else { IN_PLACE_BYTES };
+        if expected.max(batch.len()) <= in_place {
+            // A request with thousands of batches must not hold up the replicas on this thread.
+            tokio::task::coop::consume_budget().await;
+            match check(&header, batch, in_place) {
+                Err(BatchError::Codec(CodecError::TooLarge { .. })) => {}
+                done => return done.map_err(NotAdmitted::Invalid),
+            }
+        }
         let [smaller @ .., largest] = &self.0;
         let allowed = class.decompressed_bytes_max(batch.len() - BATCH_HEADER_BYTES);
         for lane in smaller.iter().filter(|lane| lane.bytes_max >= expected) {
@@ -155,14 +169,14 @@ mod tests {
     #[tokio::test]
     async fn a_batch_waits_only_for_batches_of_its_size() {
         let (lanes, long) = (Lanes::new(2), Duration::from_secs(60));
-        let batches = [1000, 2 * MIB, 9 * MIB].map(batch_of);
-        for busy in [1, 2] {
-            let _running = lanes.0[busy].running.acquire().await.expect("open");
-            for smaller in &batches[..busy] {
+        let batches = [1000, 100 * KIB, 2 * MIB, 9 * MIB].map(batch_of);
+        for (busy, lane) in lanes.0.iter().enumerate() {
+            let _running = lane.running.acquire_many(lane.running.available_permits() as u32).await.expect("open");
+            for smaller in &batches[..=busy] {
                 assert_eq!(check(&lanes, smaller, long).await, Ok(TimestampMs(5)));
             }
-            assert_eq!(check(&lanes, &batches[busy], Duration::ZERO).await, Err(ErrorCode::Timeout));
+            assert_eq!(check(&lanes, &batches[busy + 1], Duration::ZERO).await, Err(ErrorCode::Timeout));
         }
-        assert_eq!(check(&lanes, &batches[2], long).await, Ok(TimestampMs(5)));
+        assert_eq!(check(&lanes, &batches[3], long).await, Ok(TimestampMs(5)));
     }
 }
