@@ -6,8 +6,10 @@ mod growth;
 mod loads;
 mod pairs;
 mod pipeline;
+mod production;
 mod programs;
 mod rows;
+mod tls;
 mod versus;
 mod volumes;
 
@@ -36,8 +38,14 @@ pub const PARTS: &[Part] = &[
         run: pipeline::kafka,
     },
     Part {
+        name: "production",
+        about: "the same over TLS, with compressed events, retention and a backlog",
+        rounds: 3,
+        run: |bench, samples| production::compare(bench, None, samples),
+    },
+    Part {
         name: "volumes",
-        about: "the same on disks of 30 MB/s, also with --journal-dir; needs root and 20 GB of memory too",
+        about: "consumers on disks of 30 MB/s, also with --journal-dir; needs root and 20 GB of memory too",
         rounds: 1,
         run: volumes::kafka,
     },
@@ -107,8 +115,14 @@ pub const AGAINST: &[Part] = &[
         run: |bench, samples| pipeline::versions(bench, other_binary(bench)?, samples),
     },
     Part {
+        name: "production",
+        about: "the same over TLS, with compressed events, retention and a backlog",
+        rounds: 3,
+        run: |bench, samples| production::compare(bench, Some(other_binary(bench)?), samples),
+    },
+    Part {
         name: "volumes",
-        about: "the same on disks with a budget, with slow syncs, and on 1,000 partitions; needs root",
+        about: "consumers on disks with a budget, with slow syncs, and on 1,000 partitions; needs root",
         rounds: 1,
         run: |bench, samples| volumes::versions(bench, other_binary(bench)?, samples),
     },

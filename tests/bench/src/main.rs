@@ -81,7 +81,7 @@ impl Options {
 }
 
 fn list_parts() -> String {
-    let line = |part: &Part| format!("  {:<10}{} ({} rounds)\n", part.name, part.about, part.rounds);
+    let line = |part: &Part| format!("  {:<12}{} ({} rounds)\n", part.name, part.about, part.rounds);
     let [cluster, against] = [cluster::PARTS, cluster::AGAINST].map(|parts| String::from_iter(parts.iter().map(line)));
     format!("Parts:\n{cluster}\nWith --against:\n{against}")
 }
@@ -135,7 +135,7 @@ mod tests {
     fn options_select_parts() {
         assert_eq!(parts("--tiny").expect("valid").len(), cluster::PARTS.len());
         assert_eq!(parts("--only tls,events").expect("valid"), ["events", "tls"]);
-        assert_eq!(parts("--against old").expect("valid"), ["versus", "pipeline", "volumes", "against"]);
+        assert_eq!(parts("--against old").expect("valid"), ["versus", "pipeline", "production", "volumes", "against"]);
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! [`Socket`]: a blocking connection to a node, with or without TLS.
 
-use dlog_client::Login;
+pub use dlog_client::Login;
 use dlog_protocol::tls::NODE_NAME;
 use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::pem::PemObject;

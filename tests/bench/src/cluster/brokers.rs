@@ -1,5 +1,6 @@
 //! [`Brokers`]: three dlog nodes or three Kafka brokers, managed through Kafka's protocol alone.
 
+use super::tls::Tls;
 use super::{NODES, programs};
 use crate::Result;
 use dlog_cluster_tests::kafka::{Kafka, text};
@@ -23,6 +24,7 @@ struct Broker {
     process: Process,
     port: u16,
     data: PathBuf,
+    tls: Option<Tls>,
 }
 
 /// The processes are killed when this is dropped.
@@ -34,24 +36,36 @@ pub struct Brokers {
 
 impl Brokers {
     pub fn dlog(binary: &Path, folder: &Path, env: &[(String, String)]) -> Brokers {
-        Brokers::dlog_with(binary, folder, None, env)
+        Brokers::dlog_with(binary, folder, None, None, env)
     }
 
     /// Each node has a folder of its name in `folder`, and in `journals`.
-    pub fn dlog_with(binary: &Path, folder: &Path, journals: Option<&Path>, env: &[(String, String)]) -> Brokers {
+    pub fn dlog_with(
+        binary: &Path,
+        folder: &Path,
+        journals: Option<&Path>,
+        tls: Option<&Tls>,
+        env: &[(String, String)],
+    ) -> Brokers {
         let nodes = NODES.map(|name| NodeOptions::new(folder, name));
         let members = nodes.each_ref().map(|node| format!("{}={}", node.name, node.peer_address())).join(",");
         let start = |node: NodeOptions| {
             let mut command = tied_command(binary);
             command.args(node.args()).args(["--initial-cluster", &members]);
             command.envs(journals.map(|journals| ("DLOG_JOURNAL_DIR", journals.join(&node.name))));
-            Broker::start(command, env, node.client, node.data_dir)
+            command.envs(tls.map(|tls| ("DLOG_CERTS", tls.folder.join(&node.name))));
+            Broker::start(command, env, node.client, node.data_dir, tls)
         };
         Brokers::when_ready(nodes.map(start).into(), "ready")
     }
 
-    /// Each broker is a controller too. Apart from deleting files at once, they have Kafka's defaults.
     pub fn kafka(folder: &Path, env: &[(String, String)]) -> Result<Brokers> {
+        Brokers::kafka_with(folder, None, env)
+    }
+
+    /// Each broker is a controller too. Apart from deleting files soon, they have Kafka's defaults.
+    pub fn kafka_with(folder: &Path, tls: Option<&Tls>, env: &[(String, String)]) -> Result<Brokers> {
+        let protocol = if tls.is_some() { "SSL" } else { "PLAINTEXT" };
         std::fs::create_dir_all(folder)?;
         let nodes = [1, 2, 3].map(|id| (id, ports::free(), ports::free()));
         let voters = nodes.map(|(id, _, controller)| format!("{id}@127.0.0.1:{controller}")).join(",");
@@ -60,17 +74,21 @@ impl Brokers {
             let (data, file) = (folder.join(format!("n{id}")), folder.join(format!("{id}.properties")));
             let settings = format!(
                 "process.roles=broker,controller\nnode.id={id}\nlog.dirs={}\n\
-                 listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}\n\
+                 listeners={protocol}://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}\n\
                  controller.listener.names=CONTROLLER\ncontroller.quorum.voters={voters}\n\
-                 log.segment.delete.delay.ms=100\nlog.initial.task.delay.ms=100\n",
-                data.display()
+                 log.segment.delete.delay.ms=100\nlog.initial.task.delay.ms=100\n\
+                 log.retention.check.interval.ms=5000\ninter.broker.listener.name={protocol}\n\
+                 listener.security.protocol.map={protocol}:{protocol},CONTROLLER:{protocol}\n\
+                 ssl.client.auth=required\n{}",
+                data.display(),
+                tls.map(|tls| tls.java_settings(&format!("n{id}"))).unwrap_or_default(),
             );
             std::fs::write(&file, settings)?;
             let format = ["kafka.tools.StorageTool", "format", "--cluster-id", "ZGxvZy1iZW5jaC1rYWZrYQ", "--config"];
             Verb::of(Path::new("java"), "", &java).args(format).args([&file]).ok();
             let mut command = tied_command(Path::new("java"));
             command.args(&java).arg("kafka.Kafka").arg(file);
-            brokers.push(Broker::start(command, env, port, data));
+            brokers.push(Broker::start(command, env, port, data, tls));
         }
         Ok(Brokers::when_ready(brokers, "Kafka Server started"))
     }
@@ -83,6 +101,14 @@ impl Brokers {
 
     pub fn servers(&self) -> String {
         Vec::from_iter(self.brokers.iter().map(Broker::address)).join(",")
+    }
+
+    pub fn tls(&self) -> Option<&Tls> {
+        self.brokers[0].tls.as_ref()
+    }
+
+    pub fn drop_page_cache(&self) {
+        self.brokers.iter().for_each(|broker| usage::drop_page_cache(&broker.data));
     }
 
     /// Waits until every broker runs and knows `topic`, and all replicas are in sync.
@@ -189,9 +215,9 @@ impl Brokers {
 }
 
 impl Broker {
-    fn start(mut command: Command, env: &[(String, String)], port: u16, data: PathBuf) -> Broker {
+    fn start(mut command: Command, env: &[(String, String)], port: u16, data: PathBuf, tls: Option<&Tls>) -> Broker {
         let process = Process::start(command.envs(env.iter().cloned()), &data.with_extension("log"));
-        Broker { command, process, port, data }
+        Broker { command, process, port, data, tls: tls.cloned() }
     }
 
     fn address(&self) -> String {
@@ -199,7 +225,7 @@ impl Broker {
     }
 
     fn connect(&self) -> Kafka {
-        Kafka { socket: Socket::connect(&self.address(), None) }
+        Kafka { socket: Socket::connect(&self.address(), self.tls.as_ref().map(|tls| &tls.login)) }
     }
 
     fn metadata(&self) -> MetadataResponse {

@@ -23,7 +23,7 @@ const BULK: &str = "-partitions 6 -readers 0";
 
 /// What happens to another topic meanwhile.
 #[derive(Clone, Copy, PartialEq)]
-enum Neighbour {
+pub enum Neighbour {
     None,
     BulkLoad,
     Deletion,
@@ -31,22 +31,26 @@ enum Neighbour {
 }
 
 #[derive(Clone, Copy)]
-struct Load {
-    name: &'static str,
-    label: &'static str,
-    partitions: i32,
-    flags: &'static str,
-    neighbour: Neighbour,
+pub struct Load {
+    pub name: &'static str,
+    pub label: &'static str,
+    pub partitions: i32,
+    pub topic_settings: &'static [(&'static str, &'static str)],
+    pub flags: &'static str,
+    pub round_ms: u64,
+    pub neighbour: Neighbour,
     /// The field of the client's output that counts, or `cpu_us`, and its unit.
-    figure: (&'static str, &'static str),
-    goal: Target,
+    pub figure: (&'static str, &'static str),
+    pub goal: Target,
 }
 
 const ONE: Load = Load {
     name: "one",
     label: "From sending to reading at 200 records/s, p50",
     partitions: 1,
+    topic_settings: &[],
     flags: "-rate 200",
+    round_ms: ROUND_MS,
     neighbour: Neighbour::None,
     figure: ("read_p50_ms", "ms"),
     goal: AtMost(0.5),
@@ -114,12 +118,14 @@ const LOADS: [Load; 9] = [
     FULL,
 ];
 
-/// The rows against the system with this name and label. Only those against Kafka have goals.
-pub fn rows([system, label]: [&str; 2]) -> Vec<Row> {
-    let row = |text: &str, unit, name: &str, goal| {
-        Row::new(text, unit, format!("dlog.pipeline.{name}"), if system == "kafka" { goal } else { Target::None })
-            .against(label, format!("{system}.pipeline.{name}"))
-    };
+/// A row against the system with this name and label. Only one against Kafka has a goal.
+pub fn row([system, label]: [&str; 2], text: &str, unit: &'static str, name: &str, goal: Target) -> Row {
+    Row::new(text, unit, format!("dlog.pipeline.{name}"), if system == "kafka" { goal } else { Target::None })
+        .against(label, format!("{system}.pipeline.{name}"))
+}
+
+pub fn rows(system: [&str; 2]) -> Vec<Row> {
+    let row = |text, unit, name, goal| row(system, text, unit, name, goal);
     let mut rows = Vec::from_iter(LOADS.iter().map(|load| row(load.label, load.figure.1, load.name, load.goal)));
     rows.insert(2, row("That bulk load", "records/s", "neighbour", Target::None));
     rows.push(row("Peak memory of a node in these loads", "MiB", "memory", Target::None));
@@ -145,6 +151,15 @@ pub fn versions(bench: &Bench, other: &Path, samples: &mut Samples) -> Result<()
     pipeline.compare(("other", other), samples)
 }
 
+/// The two sides, with their names in samples.
+pub type Systems<'a> = [(&'a str, Brokers); 2];
+
+pub fn note_memory(systems: &Systems, name: &str, samples: &mut Samples) {
+    for (system, brokers) in systems {
+        samples.add(format!("{system}.pipeline.{name}"), brokers.peak_bytes() as f64 / MIB as f64);
+    }
+}
+
 pub struct Pipeline<'a> {
     pub program: PathBuf,
     pub bench: &'a Bench<'a>,
@@ -157,20 +172,30 @@ impl Pipeline<'_> {
         // This creates the journal's files.
         self.measure(&systems[0].1, &FULL)?;
         for load in &LOADS {
-            for _ in 0..self.bench.rounds {
-                for (system, brokers) in &systems {
-                    let output = self.measure(brokers, load)?;
-                    eprintln!("  {} on {system}: {output}", load.name);
-                    samples.add(format!("{system}.pipeline.{}", load.name), field(&output, load.figure.0)?);
-                    if load.neighbour == Neighbour::BulkLoad {
-                        samples.add(format!("{system}.pipeline.neighbour"), field(&output, "neighbour")?);
-                    }
-                }
-                systems.reverse();
-            }
+            self.alternate(&mut systems, load, samples, |brokers| self.measure(brokers, load))?;
         }
-        for (system, brokers) in &systems {
-            samples.add(format!("{system}.pipeline.memory"), brokers.peak_bytes() as f64 / MIB as f64);
+        note_memory(&systems, "memory", samples);
+        Ok(())
+    }
+
+    /// Runs all rounds of a load, in the order A, B, B, A.
+    pub fn alternate(
+        &self,
+        systems: &mut Systems,
+        load: &Load,
+        samples: &mut Samples,
+        round: impl Fn(&Brokers) -> Result<Value>,
+    ) -> Result<()> {
+        for _ in 0..self.bench.rounds {
+            for (system, brokers) in &*systems {
+                let output = round(brokers)?;
+                eprintln!("  {} on {system}: {output}", load.name);
+                samples.add(format!("{system}.pipeline.{}", load.name), field(&output, load.figure.0)?);
+                if load.neighbour == Neighbour::BulkLoad {
+                    samples.add(format!("{system}.pipeline.neighbour"), field(&output, "neighbour")?);
+                }
+            }
+            systems.reverse();
         }
         Ok(())
     }
@@ -178,14 +203,22 @@ impl Pipeline<'_> {
     pub fn run(&self, brokers: &Brokers, topic: &str, flags: &str) -> Value {
         let (servers, scale) = (brokers.servers(), self.bench.scale);
         let (warm_up, round) = (scale.flag(WARM_UP_MS), scale.flag(ROUND_MS));
+        let flights = dlog_cluster_tests::repository().join("tests/data/flights-20k.jsonl.gz");
         let line = format!("-servers {servers} -topic {topic} -warm-up {warm_up} -for {round} {flags}");
-        Verb::of(&self.program, "", line.split(' ')).bound(Duration::from_secs(240)).ok().json()
+        let tls = brokers.tls().map(|tls| format!("-tls={}", tls.folder.display()));
+        Verb::of(&self.program, "", line.split(' '))
+            .args(tls)
+            .env("DLOG_FLIGHTS", flights)
+            .bound(Duration::from_secs(240))
+            .ok()
+            .json()
     }
 
     /// Runs one round of a load on new topics, and deletes them.
-    fn measure(&self, brokers: &Brokers, load: &Load) -> Result<Value> {
-        let (scale, flags) = (self.bench.scale, format!("-partitions {} {}", load.partitions, load.flags));
-        brokers.create_topic("measured", load.partitions, &[]);
+    pub fn measure(&self, brokers: &Brokers, load: &Load) -> Result<Value> {
+        let scale = self.bench.scale;
+        let flags = format!("-partitions {} -for {} {}", load.partitions, scale.flag(load.round_ms), load.flags);
+        brokers.create_topic("measured", load.partitions, load.topic_settings);
         // Kafka calls replicas in sync long before it has created a thousand logs.
         self.run(brokers, "measured", &format!("-partitions {0} -readers 0 -records {0}0", load.partitions));
         if matches!(load.neighbour, Neighbour::BulkLoad | Neighbour::Deletion) {
@@ -195,7 +228,7 @@ impl Pipeline<'_> {
             self.run(brokers, "neighbour", &format!("{BULK} -records {}", scale.pick(800_000, 8000)));
         }
         rest(self.scratch, scale)?;
-        let round = scale.time(ROUND_MS);
+        let round = scale.time(load.round_ms);
         let (mut output, cpu, neighbour) = std::thread::scope(|scope| {
             let cpu = scope.spawn(|| {
                 sleep(scale.time(WARM_UP_MS));

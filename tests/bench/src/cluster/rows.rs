@@ -2,11 +2,12 @@
 
 use super::events::EVENTS;
 use super::versus::loads::{BULK, FAILOVER, JAVA, Load, SLOW_DISK, STEADY};
-use super::{pipeline, volumes};
+use super::{pipeline, production, volumes};
 use crate::report::Target::{self, AtLeast, AtMost};
 use crate::report::{Row, Table};
 
 const NONE: Target = Target::None;
+const OVER_TLS: &str = "Over TLS, against Kafka, which doesn't sync";
 const WITH_CONSUMERS: &str = "With consumers, against Kafka, which doesn't sync";
 const DISK: &str = "raw disk";
 /// The systems of the part `versus`: their names in samples, and their labels.
@@ -20,6 +21,7 @@ pub fn published() -> Vec<Table> {
         Vec::from_iter(rows.into_iter().filter(|row| words.iter().any(|word| row.label.contains(word))))
     };
     let tables = [
+        Table { title: OVER_TLS, rows: production::rows(KAFKA) },
         Table { title: WITH_CONSUMERS, rows: pipeline::rows(KAFKA) },
         Table { title: "Writing or reading alone, against Kafka, which doesn't sync", rows: chart() },
         Table {
@@ -41,6 +43,7 @@ pub fn published() -> Vec<Table> {
 
 pub fn tables() -> Vec<Table> {
     let tables = [
+        Table { title: OVER_TLS, rows: production::rows(KAFKA) },
         Table { title: WITH_CONSUMERS, rows: pipeline::rows(KAFKA) },
         Table { title: "Against Kafka, which doesn't sync", rows: chart().into_iter().chain(limits()).collect() },
         Table { title: "Against Kafka with `flush.messages=1`", rows: versus(STEADY, &[SYNCED]) },
@@ -56,6 +59,7 @@ pub fn tables() -> Vec<Table> {
         Table { title: "With TLS", rows: pair("tls", "plain", "plain text") },
         Table { title: "Against another binary, with librdkafka", rows: whole(OTHER) },
         Table { title: "Against another binary, with consumers", rows: pipeline::rows(OTHER) },
+        Table { title: "Against another binary, over TLS", rows: production::rows(OTHER) },
         Table { title: "Against another binary", rows: pair("this", "other", "other binary") },
     ];
     tables.into_iter().chain(volumes::rows::tables()).collect()

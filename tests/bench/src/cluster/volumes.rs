@@ -137,7 +137,7 @@ fn on_disks(bench: &Bench, system: System, disk: Disk, work: impl FnOnce(&mut Ru
     let (brokers, warm_ups) = match system {
         System::Kafka => (Brokers::kafka(&folder, &env)?, 3),
         System::Dlog(binary) => (Brokers::dlog(binary, &folder, &env), 1),
-        System::Apart => (Brokers::dlog_with(&binary::dlog(), &folder, journals.as_deref(), &env), 1),
+        System::Apart => (Brokers::dlog_with(&binary::dlog(), &folder, journals.as_deref(), None, &env), 1),
     };
     let pipeline = Pipeline { program: programs::pipeline(&scratch)?, bench, scratch: &scratch };
     let mut run = Run { brokers, devices, pipeline };
