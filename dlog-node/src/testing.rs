@@ -146,6 +146,7 @@ pub fn config(data_dir: &Path) -> NodeConfig {
         disk_reserve: None,
         journal_dir: None,
         disk_stall: DISK_STALL,
+        disk_direct_trial: true,
         transaction_timeout_max: crate::base::config::TRANSACTION_TIMEOUT_MAX,
         expiry_check_interval: crate::base::config::EXPIRY_CHECK_INTERVAL,
         memory: dlog_memory::Budget::new(u64::MAX),

@@ -70,6 +70,7 @@ fn settings(config: &NodeConfig, shards: usize) -> Vec<Setting> {
         ("disk_reserve", list(config.disk_reserve)),
         ("disk_stuck_after", duration(config.disk_stall.stuck_after)),
         ("disk_exit_after", duration(config.disk_stall.hopeless_after)),
+        ("disk_direct_trial", config.disk_direct_trial.to_string()),
         ("memory", config.memory.bytes().to_string()),
         ("expiry_check_interval", duration(config.expiry_check_interval)),
         ("transaction_timeout_max", duration(config.transaction_timeout_max)),

@@ -62,6 +62,8 @@ pub struct NodeConfig {
     pub disk_reserve: Option<u64>,
     /// How long the disk may take for one operation.
     pub disk_stall: StallBounds,
+    /// Whether busy partitions may skip the journal while the disk is saturated.
+    pub disk_direct_trial: bool,
     /// The longest timeout that a producer may choose for its transactions.
     pub transaction_timeout_max: Duration,
     /// The time between two searches for expired groups and transactional ids.

@@ -162,6 +162,7 @@ pub fn start(
         space,
         memory,
         stall: config.disk_stall,
+        direct_trial: config.disk_direct_trial,
     };
     let (mut shards, mut standing, mut tombstones) = (Vec::new(), Vec::new(), Vec::new());
     let ends = queues.into_iter().zip(disk_senders.iter().cloned().zip(disk_queues));

@@ -66,6 +66,8 @@ pub struct Plan<'a> {
     pub memory: ShardShare,
     /// The limits after which a disk counts as stuck or broken.
     pub stall: StallBounds,
+    /// Whether busy logs may skip the journal while the disk is saturated.
+    pub direct_trial: bool,
 }
 
 /// A running shard.
@@ -187,6 +189,7 @@ fn start_store(
         }
     })?;
     let budget = BudgetOptions::new(plan.identity.shards, plan.disk.journal_dir().is_some());
+    let budget = BudgetOptions { allows_trial: plan.direct_trial, ..budget };
     let options = CommitterOptions { budget, held_bytes_max: plan.memory.unwritten / 2, ..Default::default() };
     let committer = Committer::new((journal, keeper), backlog, options, now);
     let channels = CommitterChannels {

@@ -82,6 +82,7 @@ impl DevArgs {
             disk_reserve: None,
             journal_dir: None,
             disk_stall: dlog_node::base::config::DISK_STALL,
+            disk_direct_trial: true,
             transaction_timeout_max: dlog_node::base::config::TRANSACTION_TIMEOUT_MAX,
             expiry_check_interval: dlog_node::base::config::EXPIRY_CHECK_INTERVAL,
             memory: dlog_memory::Budget::new(dlog_node::base::limits::memory_of_process() / u64::from(self.nodes)),

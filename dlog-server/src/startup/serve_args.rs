@@ -133,6 +133,11 @@ pub struct ServeArgs {
     /// Exit with code 1 if a disk write takes this long [default: 60s]
     #[arg(long, env = "DLOG_DISK_EXIT_AFTER", value_name = "DURATION")]
     pub disk_exit_after: Option<String>,
+    /// On a saturated disk, try writing busy partitions without the journal. Set it to false on a disk
+    /// with less than 3,000 IOPS [default: true]
+    #[arg(long, env = "DLOG_DISK_DIRECT_TRIAL", num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
+    #[arg(value_parser = units::switch)]
+    pub disk_direct_trial: Option<bool>,
     /// Longest timeout that a producer may choose for its transactions, from 1s to 7d. Set the same
     /// on every node [default: 1h]
     #[arg(long, env = "DLOG_TRANSACTION_TIMEOUT_MAX", value_name = "DURATION")]
@@ -218,6 +223,7 @@ impl ServeArgs {
                 .unwrap_or(EXPIRY_CHECK_INTERVAL),
             kafka_members: member_times(self.kafka_heartbeat_interval, self.kafka_session_timeout)?,
             disk_stall: stall_bounds(self.disk_stuck_after, self.disk_exit_after)?,
+            disk_direct_trial: self.disk_direct_trial.unwrap_or(true),
             file_handles: process::max_fds().unwrap_or(u64::MAX),
             tier: self.tier.into_config_within(memory)?,
         };

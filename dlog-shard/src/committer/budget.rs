@@ -37,6 +37,8 @@ pub struct BudgetOptions {
     pub enough_log_bytes: usize,
     /// Then each disk writes a byte only once anyway.
     pub has_journal_disk: bool,
+    /// Without trials, the load is only measured.
+    pub allows_trial: bool,
 }
 
 impl BudgetOptions {
@@ -49,6 +51,7 @@ impl BudgetOptions {
             time_per_log: Duration::from_micros(1200) * shards.into(),
             enough_log_bytes: dlog_core::limits::DIRECT_WRITE_BYTES / 4,
             has_journal_disk,
+            allows_trial: true,
         }
     }
 }
@@ -137,7 +140,7 @@ impl Budget {
         self.pause = self.pause.saturating_sub(1);
         if let Some(trial) = self.trial.take() {
             self.trial = self.judge(Trial { journal_rate: trial.journal_rate.max(journal_rate), ..trial });
-        } else if lacks_bytes && self.pause == 0 && !self.options.has_journal_disk {
+        } else if lacks_bytes && self.pause == 0 && self.options.allows_trial && !self.options.has_journal_disk {
             self.trial = Some(Trial { journal_rate, windows: 0, low_windows: 0 });
         }
         // A log is worth its sync if the journal would need longer for its part of a round.
@@ -229,6 +232,14 @@ mod tests {
             assert!(seconds.contains(&found), "{what}: {found}");
         }
         assert_eq!(seconds_once(&mut Budget::new(BudgetOptions::new(1, true), MonotonicTime(0)), SHORT), 0);
+    }
+
+    #[test]
+    fn without_trials_a_saturated_disk_is_still_reported() {
+        let options = BudgetOptions { allows_trial: false, ..BudgetOptions::new(1, false) };
+        let mut budget = Budget::new(options, MonotonicTime(0));
+        assert_eq!(seconds_once(&mut budget, SHORT), 0);
+        assert!(budget.load.is_the_limit());
     }
 
     #[test]

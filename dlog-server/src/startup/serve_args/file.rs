@@ -84,6 +84,7 @@ impl ServeArgs {
             disk_reserve: self.disk_reserve.or(file.disk_reserve),
             disk_stuck_after: self.disk_stuck_after.or(file.disk_stuck_after),
             disk_exit_after: self.disk_exit_after.or(file.disk_exit_after),
+            disk_direct_trial: self.disk_direct_trial.or(file.disk_direct_trial),
             memory: self.memory.or(file.memory),
             expiry_check_interval: self.expiry_check_interval.or(file.expiry_check_interval),
             transaction_timeout_max: self.transaction_timeout_max.or(file.transaction_timeout_max),

@@ -31,6 +31,7 @@ const COMMITTER: CommitterOptions = CommitterOptions {
         time_per_log: Duration::from_micros(200),
         enough_log_bytes: 4 << 10,
         has_journal_disk: false,
+        allows_trial: true,
     },
 };
 /// Bytes that segments may be behind the journal: some groups.
