@@ -96,7 +96,7 @@ pub const ADDRESS_BYTES_MAX: usize = 253 + 6;
 /// Bytes of an error's message. The message is sent in HTTP/2 trailers, whose total size is limited
 /// to 8 KiB by default.
 pub const ERROR_MESSAGE_BYTES_MAX: usize = 2 * KIB;
-/// Nodes of one cluster. Each node has two streams to every other node.
+/// Nodes of one cluster. Each node has two to five streams to every other node.
 pub const NODES_MAX: usize = 1024;
 /// Nodes in the list with which a new cluster is started. Each node asks every other one, and all
 /// must answer.
@@ -167,7 +167,7 @@ pub const UNCOMMITTED_BYTES_MAX: usize = 32 * MIB;
 /// Bytes of one bundle of Raft messages to one peer, beyond its first message. A heartbeat may have
 /// to wait behind one bundle on the stream.
 pub const PEER_BUNDLE_BYTES_MAX: usize = 2 * MIB;
-/// Bytes queued for one peer and priority before further messages to it are dropped (Raft sends
+/// Bytes queued for one stream to a peer before further messages to it are dropped (Raft sends
 /// them again).
 pub const PEER_QUEUE_BYTES_MAX: usize = 32 * MIB;
 /// Bytes of frames read back from segments in one step for a follower that lags, beyond its first.

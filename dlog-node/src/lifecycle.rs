@@ -342,7 +342,7 @@ fn prepare(config: &NodeConfig) -> anyhow::Result<Vec<DirectoryLock>> {
     Ok([lock].into_iter().chain(journal_dir::prepare(config)?).collect())
 }
 
-/// A function that opens the two streams to a peer, once.
+/// A function that opens the streams to a peer, once.
 fn meet_peers(
     context: &Arc<NodeContext>,
     book: &Arc<AddressBook>,
@@ -361,12 +361,13 @@ fn meet_peers(
         catalogue: context.catalogue.clone(),
     };
     let (catalogue, runtime) = (context.catalogue.clone(), tokio::runtime::Handle::current());
+    let append_streams = handles::append_streams(context.config.file_handles, inboxes.len());
     move |node| {
         if node == own {
             return;
         }
-        for priority in Priority::ALL {
-            if let Some(queue) = outboxes.open(node, priority) {
+        for (priority, streams) in [(Priority::Consensus, 1), (Priority::Bulk, append_streams)] {
+            for (number, queue) in outboxes.open(node, priority, streams).into_iter().enumerate() {
                 let stream = Outgoing {
                     auth: Arc::clone(&auth),
                     node,
@@ -375,7 +376,7 @@ fn meet_peers(
                     hello: Arc::clone(&hello),
                     presence: Arc::clone(&presence),
                     links: Arc::clone(&links),
-                    inboxes: inboxes.clone(),
+                    inboxes: inboxes.iter().skip(number).step_by(streams).cloned().collect(),
                     arrivals: arrivals.clone(),
                     catalogue: catalogue.clone(),
                     names: names.clone(),

@@ -18,7 +18,9 @@ const FILES_PER_SHARD: u64 = 4;
 /// The minimum to divide. With fewer, a node couldn't serve clients.
 const SHARED_MIN: u64 = 20;
 /// Connections of other nodes: a few for each, plus those that are being replaced.
-const PEERS_MAX: usize = 4 * limits::NODES_MAX;
+const PEERS_MAX: usize = (3 + APPEND_STREAMS_MAX) * limits::NODES_MAX;
+/// The most streams of appends to one peer.
+const APPEND_STREAMS_MAX: usize = 4;
 /// Connections to the listener for metrics and probes.
 const OPERATORS_MAX: usize = 64;
 /// Files of the tables' index.
@@ -71,6 +73,16 @@ impl Handles {
     }
 }
 
+/// The number of streams that carry appends to one peer. One core encrypts all that a stream carries,
+/// which is enough for two shards.
+pub(crate) fn append_streams(limit: u64, shards: usize) -> usize {
+    // The peers probably have the same limit, and then accept few connections.
+    if limit < HANDLES_WANTED {
+        return 1;
+    }
+    shards.div_ceil(2).min(APPEND_STREAMS_MAX)
+}
+
 /// Tells the operator if a limit of `max` descriptors reduces what the node can serve.
 pub(crate) fn warn_if_few(max: u64, handles: &Handles) {
     if max < HANDLES_WANTED {
@@ -84,6 +96,13 @@ pub(crate) fn warn_if_few(max: u64, handles: &Handles) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn many_shards_get_more_streams_unless_handles_are_short() {
+        for (limit, shards, streams) in [(8192, 1, 1), (8192, 2, 1), (8192, 3, 2), (8192, 64, 4), (1024, 8, 1)] {
+            assert_eq!(append_streams(limit, shards), streams, "{limit} handles, {shards} shards");
+        }
+    }
 
     #[test]
     fn all_get_enough_and_together_not_too_many() {

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// When a peer starts, stops or is cut off, its two streams follow each other within this time.
+/// When a peer starts, stops or is cut off, its streams follow each other within this time.
 const TOGETHER: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
@@ -26,7 +26,7 @@ struct State {
 #[derive(Debug)]
 struct Peer {
     up_since: Instant,
-    /// When the stream for entries first failed since that was last looked at.
+    /// When a stream for entries first failed since that was last looked at.
     bulk_failed: Option<Instant>,
     /// How many of its own links it suspects.
     suspect_links: usize,

@@ -1,6 +1,6 @@
 //! One outgoing stream of Raft messages: looks for its node, sends the queued messages in bundles,
-//! and starts over when the connection breaks. Of the two streams to a node, only that for
-//! consensus tries several addresses; the other follows it.
+//! and starts over when the connection breaks. Of the streams to a node, only that for
+//! consensus tries several addresses; the others follow it.
 
 use super::address_book::AddressBook;
 use super::arrivals::Arrivals;
@@ -48,7 +48,7 @@ pub struct Outgoing {
     /// The peers that have a stream open to this node.
     pub presence: Arc<Presence>,
     pub links: Arc<LinkWatch>,
-    /// All shards, which are informed when the stream breaks.
+    /// The shards that use the stream. They are informed when it breaks.
     pub inboxes: Vec<Inbox>,
     /// The arrival times of old entries.
     pub arrivals: Arrivals,
@@ -121,7 +121,7 @@ impl Outgoing {
         }
     }
 
-    /// Only one of a peer's two streams is logged, unless only the other is down.
+    /// Only one of a peer's streams is logged, unless only another is down.
     fn log_down(&self, link: &mut Link, down: &Down) {
         let (node, error) = (self.names.of_node(self.node), &down.text);
         let speaks = self.priority == Priority::Consensus;
@@ -195,7 +195,7 @@ impl Outgoing {
                     None => return Ok(()),
                 },
                 _ = beat.tick() => {
-                    // One of the two streams is enough.
+                    // One of the streams is enough.
                     let reports_synced = self.priority == Priority::Consensus;
                     let synced = if reports_synced { self.hello.synced().take_risen(&mut reported) } else { Vec::new() };
                     PeerBundle { synced, ..PeerBundle::default() }

@@ -5,14 +5,14 @@ use super::convert::weight;
 use super::heartbeats::Heartbeat;
 use crate::shard::inbox::{Inbox, ShardMessage};
 use dlog_consensus::{MessageKind, PeerMessage};
-use dlog_core::{LogId, NodeId, limits};
+use dlog_core::{LogId, NodeId, ShardId, limits};
 use dlog_shard::FairQueue;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, RwLock};
 use tokio::sync::mpsc;
 
-/// There are two streams to each peer, so that a heartbeat never waits behind a megabyte of
+/// Appends have their own streams to each peer, so that a heartbeat never waits behind a megabyte of
 /// entries. All appends of a group use the same stream, so their order holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Priority {
@@ -23,8 +23,6 @@ pub enum Priority {
 }
 
 impl Priority {
-    pub const ALL: [Priority; 2] = [Priority::Consensus, Priority::Bulk];
-
     /// The stream that a message belongs to.
     pub fn of(message: &PeerMessage) -> Priority {
         match message.kind {
@@ -129,29 +127,36 @@ impl OutboxEnd {
     }
 }
 
-/// The queues to all peers.
+fn new_queue(priority: Priority) -> (Outbox, OutboxEnd) {
+    let (sender, receiver) = mpsc::unbounded_channel();
+    let queued = Arc::<AtomicUsize>::default();
+    let end = OutboxEnd { receiver, items: FairQueue::default(), priority, queued: Arc::clone(&queued) };
+    (Outbox { sender, queued }, end)
+}
+
+/// The queues to all peers. Of `n` streams with one priority, shard `s` uses number `s % n`.
 #[derive(Default)]
 pub struct Outboxes {
-    by_peer: RwLock<BTreeMap<(NodeId, Priority), Outbox>>,
+    by_peer: RwLock<BTreeMap<(NodeId, Priority), Vec<Outbox>>>,
 }
 
 impl Outboxes {
-    /// Opens the queue of one stream; `None` if it is open already.
-    pub fn open(&self, node: NodeId, priority: Priority) -> Option<OutboxEnd> {
+    /// Opens the queues of so many streams. Returns none if they are open already.
+    pub fn open(&self, node: NodeId, priority: Priority, streams: usize) -> Vec<OutboxEnd> {
         let mut map = self.by_peer.write().expect("no holder panics");
         if map.contains_key(&(node, priority)) {
-            return None;
+            return Vec::new();
         }
-        let (sender, receiver) = mpsc::unbounded_channel();
-        let queued = Arc::<AtomicUsize>::default();
-        map.insert((node, priority), Outbox { sender, queued: Arc::clone(&queued) });
-        Some(OutboxEnd { receiver, items: FairQueue::default(), priority, queued })
+        let (outboxes, ends) = (0..streams).map(|_| new_queue(priority)).unzip();
+        map.insert((node, priority), outboxes);
+        ends
     }
 
-    /// Bytes that wait in each queue.
+    /// Bytes that wait for each peer, by priority.
     pub fn queued(&self) -> Vec<(NodeId, Priority, usize)> {
         let map = self.by_peer.read().expect("no holder panics");
-        map.iter().map(|((node, priority), outbox)| (*node, *priority, outbox.queued.load(Ordering::Relaxed))).collect()
+        let bytes = |outboxes: &[Outbox]| outboxes.iter().map(|outbox| outbox.queued.load(Ordering::Relaxed)).sum();
+        map.iter().map(|((node, priority), outboxes)| (*node, *priority, bytes(outboxes))).collect()
     }
 
     /// Closes the queues to a node that was removed.
@@ -166,14 +171,15 @@ impl Outboxes {
 
     /// Queues the messages of one turn. If a peer's queue is full, its messages are dropped, and
     /// the shard is informed. Messages to this node or to an unknown one are dropped silently.
-    pub fn send(&self, messages: TurnMessages, inbox: &Inbox) {
+    pub fn send(&self, messages: TurnMessages, shard: ShardId, inbox: &Inbox) {
         if messages.0.is_empty() {
             return;
         }
         let map = self.by_peer.read().expect("no holder panics");
         let mut lost = BTreeSet::new();
         for (stream, turn) in messages.0 {
-            let Some(outbox) = map.get(&stream) else { continue };
+            let Some(outboxes) = map.get(&stream) else { continue };
+            let outbox = &outboxes[usize::from(shard.0) % outboxes.len()];
             let mut turn = turn.into_items();
             let (before, messages) = (outbox.queued.load(Ordering::Relaxed), turn.len());
             let mut bytes = 0;
@@ -247,37 +253,49 @@ mod tests {
     fn a_full_queue_drops_and_tells() {
         let (inbox, mut queue) = Inbox::new();
         let outboxes = Outboxes::default();
-        let mut end = outboxes.open(NodeId(2), Priority::Bulk).expect("first");
-        assert!(outboxes.open(NodeId(2), Priority::Bulk).is_none(), "one stream a priority");
+        let mut end = outboxes.open(NodeId(2), Priority::Bulk, 1).remove(0);
+        assert!(outboxes.open(NodeId(2), Priority::Bulk, 1).is_empty(), "it is open already");
         let size = limits::PEER_QUEUE_BYTES_MAX / 2;
-        outboxes.send(turn_of([append(size), append(size), append(1)]), &inbox);
+        outboxes.send(turn_of([append(size), append(size), append(1)]), ShardId(0), &inbox);
         assert!(matches!(queue.try_recv(), Ok(ShardMessage::Unreachable { node: NodeId(2) })));
         assert_eq!(outboxes.queued(), [(NodeId(2), Priority::Bulk, weight(&append(size)) + weight(&append(1)))]);
         assert_eq!(payload(end.try_next()), Some(size), "the first fits");
         assert_eq!(payload(end.try_next()), Some(1), "a small one fits behind it");
         assert!(end.try_next().is_none());
-        outboxes.send(turn_of([append(size)]), &inbox);
+        outboxes.send(turn_of([append(size)]), ShardId(0), &inbox);
         assert!(end.try_next().is_some(), "taking gives the bytes back");
         assert!(queue.try_recv().is_err());
     }
 
     #[test]
+    fn each_shard_keeps_to_one_stream() {
+        let outboxes = Outboxes::default();
+        let mut ends = outboxes.open(NodeId(2), Priority::Bulk, 2);
+        for shard in [0, 1, 2, 1, 0] {
+            outboxes.send(turn_of([append(shard.into())]), ShardId(shard), &Inbox::new().0);
+        }
+        assert_eq!(outboxes.queued(), [(NodeId(2), Priority::Bulk, 5 * weight(&append(0)) + 4)]);
+        let shards = ends.iter_mut().map(|end| Vec::from_iter(std::iter::from_fn(|| payload(end.try_next()))));
+        assert_eq!(Vec::from_iter(shards), [vec![0, 2, 0], vec![1, 1]]);
+    }
+
+    #[test]
     fn a_small_append_passes_those_of_other_logs() {
         let outboxes = Outboxes::default();
-        let mut end = outboxes.open(NodeId(2), Priority::Bulk).expect("first");
-        outboxes.send(turn_of([append(9000), append(8000), append(2)]), &Inbox::new().0);
+        let mut end = outboxes.open(NodeId(2), Priority::Bulk, 1).remove(0);
+        outboxes.send(turn_of([append(9000), append(8000), append(2)]), ShardId(0), &Inbox::new().0);
         assert_eq!(payload(end.try_next()), Some(9000));
-        outboxes.send(turn_of([PeerMessage { log: LogId(2), ..append(100) }]), &Inbox::new().0);
+        outboxes.send(turn_of([PeerMessage { log: LogId(2), ..append(100) }]), ShardId(0), &Inbox::new().0);
         assert_eq!(Vec::from_iter(std::iter::from_fn(|| payload(end.try_next()))), [100, 8000, 2]);
     }
 
     #[test]
     fn heartbeats_of_a_turn_go_together_before_the_rest() {
         let outboxes = Outboxes::default();
-        let mut end = outboxes.open(NodeId(2), Priority::Consensus).expect("first");
+        let mut end = outboxes.open(NodeId(2), Priority::Consensus, 1).remove(0);
         let of_kind = |kind| PeerMessage { kind, entries: Vec::new(), ..append(0) };
         let (heartbeat, vote) = (of_kind(MessageKind::Heartbeat), of_kind(MessageKind::RequestVote));
-        outboxes.send(turn_of([heartbeat.clone(), vote.clone(), heartbeat.clone()]), &Inbox::new().0);
+        outboxes.send(turn_of([heartbeat.clone(), vote.clone(), heartbeat.clone()]), ShardId(0), &Inbox::new().0);
         let expected = Heartbeat::of(&heartbeat).expect("it says no more");
         assert!(matches!(end.try_next(), Some(OutboxItem::Heartbeats(both)) if both == [expected; 2]));
         assert!(matches!(end.try_next(), Some(OutboxItem::Message(message)) if message == vote));

@@ -22,7 +22,7 @@ use dlog_consensus::{FetchError, FetchId, Host, Input, LogStart, PeerMessage, Re
 use dlog_core::ErrorDetail;
 use dlog_core::transaction::CheckId;
 use dlog_core::write::{Create, LogPoint};
-use dlog_core::{Frame, LogId, LogIndex, MonotonicTime, Offset, ReplicaId, RequestId};
+use dlog_core::{Frame, LogId, LogIndex, MonotonicTime, Offset, ReplicaId, RequestId, ShardId};
 use dlog_metrics::Metrics;
 use dlog_shard::{CommitterMessage, MESSAGES_PER_TURN, Next, Replicator, SegmentCommand};
 use dlog_storage::log::retention::RetentionLimits;
@@ -51,6 +51,7 @@ pub type ShardStatus = Arc<Mutex<BTreeMap<ReplicaId, Status>>>;
 
 /// The receivers of a replicator's outputs.
 pub struct ReplicatorChannels {
+    pub shard: ShardId,
     pub disk: mpsc::Sender<CommitterMessage>,
     pub reads: mpsc::Sender<ReadRequest>,
     /// The apply threads of the logs with a state machine.

@@ -133,7 +133,7 @@ pub fn start_shard(
     let (sync_times, status) = (Arc::new(SyncTimes::default()), ShardStatus::default());
     let disk_health = Arc::<DiskHealth>::default();
     let (read_sender, read_queue) = mpsc::channel();
-    let channels = channels(plan, disk_sender.clone(), read_sender);
+    let channels = channels(plan, ShardId(number), disk_sender.clone(), read_sender);
     let mut replicator = ReplicatorShell::new(
         host,
         plan.clock,
@@ -273,10 +273,12 @@ fn take_in(
 /// The channels for the outputs of the shard's replicator.
 fn channels(
     plan: &Plan<'_>,
+    shard: ShardId,
     disk: mpsc::Sender<CommitterMessage>,
     reads: mpsc::Sender<ReadRequest>,
 ) -> ReplicatorChannels {
     ReplicatorChannels {
+        shard,
         disk,
         reads,
         apply: plan.apply.clone(),

@@ -1,6 +1,6 @@
-//! Two shards on each node: partitions are spread over both, and nothing else is different.
+//! Several shards on each node: partitions are spread over all, and nothing else is different.
 
-use dlog_cluster_tests::{Cluster, Input, Turn};
+use dlog_cluster_tests::{Cluster, Input, NodeOptions, Scrape, Turn, binary, skip, wait};
 use std::collections::BTreeSet;
 use std::path::Path;
 
@@ -50,4 +50,39 @@ fn two_a_node_carry_what_one_does() {
         let args = ["verify", "--data-dir", &dir.display().to_string()];
         dlog_cluster_tests::Verb::new("", args).ok();
     }
+}
+
+#[test]
+fn the_last_release_takes_appends_on_several_streams() {
+    let old = match binary::released() {
+        Ok(old) => old,
+        Err(why) => return skip("several streams to the last release", &why),
+    };
+    let turn = Turn::take("streams");
+    let node = |(name, shards): (&str, u16)| NodeOptions {
+        binary: old.clone(),
+        flags: vec![format!("--shards={shards}")],
+        ..NodeOptions::new(turn.dir(), name)
+    };
+    let mut cluster = Cluster::form([("n1", 7), ("n2", 3), ("n3", 2)].map(node).into());
+    for node in 0..2 {
+        assert_eq!(cluster.nodes[node].terminate(), 0);
+        cluster.nodes[node].set_binary(&binary::dlog());
+        cluster.restart(node);
+    }
+    // Both have a stream for consensus. For appends, n1 has four and n2 has two.
+    wait::until("all streams are open", wait::LONG, || {
+        (Scrape::of(&cluster.nodes[2]).sum("dlog_connections", "peer") >= 8.0).then_some(())
+    });
+    cluster.create_topic(TOPIC, PARTITIONS, &["--replicas", "3"]);
+
+    // The streams break, and each must then carry what its shards' replicas have missed.
+    cluster.nodes[2].kill();
+    let input = Input::sample();
+    let args = ["produce", TOPIC, "-", "--key-json", "/tailnum", "--timestamp-json", "/time"];
+    cluster.dlog(args).stdin(input.bytes()).ok();
+    cluster.restart(2);
+    cluster.wait_in_sync(TOPIC);
+    input.assert_exact("what n3 gives", &cluster.consume(TOPIC, Some("n3")));
+    cluster.finish();
 }

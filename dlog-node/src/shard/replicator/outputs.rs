@@ -53,7 +53,7 @@ impl Port {
 
     /// Sends the messages of this turn to other nodes.
     pub fn send_messages(&mut self) {
-        self.channels.outboxes.send(std::mem::take(&mut self.messages), &self.inbox);
+        self.channels.outboxes.send(std::mem::take(&mut self.messages), self.channels.shard, &self.inbox);
     }
 
     /// Removes a deleted replica.

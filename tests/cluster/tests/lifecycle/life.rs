@@ -254,7 +254,8 @@ pub fn start_cluster(dir: &Path, nodes: usize, is_closed: bool, released: Option
     let options = Vec::from_iter((1..=nodes).map(|number| NodeOptions {
         binary: released.map_or_else(binary::dlog, Path::to_owned),
         env: env.clone(),
-        flags: vec!["--rack".to_owned(), format!("n{number}")],
+        // With three shards, a node has two streams of appends to each peer.
+        flags: vec![format!("--rack=n{number}"), format!("--shards={}", if number == 2 { 3 } else { 1 })],
         ..NodeOptions::new(dir, &format!("n{number}"))
     }));
     (if is_closed { Cluster::form_closed(dir, options) } else { Cluster::form(options) }, store)
