@@ -161,8 +161,7 @@ pub fn start(
         states: found,
         space,
         memory,
-        stall: config.disk_stall,
-        direct_trial: config.disk_direct_trial,
+        config,
     };
     let (mut shards, mut standing, mut tombstones) = (Vec::new(), Vec::new(), Vec::new());
     let ends = queues.into_iter().zip(disk_senders.iter().cloned().zip(disk_queues));

@@ -14,6 +14,7 @@ use super::stalls::StallWatch;
 use super::sync_times::SyncTimes;
 use crate::base::clock::agreement::ClockAgreement;
 use crate::base::clock::{Clock, wall_clock};
+use crate::base::config::NodeConfig;
 use crate::base::random::random_seed;
 use crate::shard::apply::ApplySenders;
 use crate::shard::confirmation::Confirmation;
@@ -32,8 +33,7 @@ use dlog_shard::{
 };
 use dlog_storage::space::space_keeper::open_store;
 use dlog_storage::{
-    Identity, LogReader, OsDisk, ShardIdentity, ShardStore, SpaceKeeper, SpaceOptions, StallBounds, StorageError,
-    StoreOptions,
+    Identity, LogReader, OsDisk, ShardIdentity, ShardStore, SpaceKeeper, SpaceOptions, StorageError, StoreOptions,
 };
 use std::collections::BTreeMap;
 use std::sync::{Arc, mpsc};
@@ -64,10 +64,7 @@ pub struct Plan<'a> {
     /// The options of the disk's reserve.
     pub space: SpaceOptions,
     pub memory: ShardShare,
-    /// The limits after which a disk counts as stuck or broken.
-    pub stall: StallBounds,
-    /// Whether busy logs may skip the journal while the disk is saturated.
-    pub direct_trial: bool,
+    pub config: &'a NodeConfig,
 }
 
 /// A running shard.
@@ -141,7 +138,7 @@ pub fn start_shard(
         queue,
         channels,
         Arc::clone(plan.replicas),
-        (Arc::clone(&status), DiskWatch::new(Arc::clone(&disk_health), plan.stall)),
+        (Arc::clone(&status), DiskWatch::new(Arc::clone(&disk_health), plan.config.disk_stall)),
     );
     for (log, replica, progress, reader) in adopted {
         replicator.adopt(log, replica, progress, reader);
@@ -189,7 +186,7 @@ fn start_store(
         }
     })?;
     let budget = BudgetOptions::new(plan.identity.shards, plan.disk.journal_dir().is_some());
-    let budget = BudgetOptions { allows_trial: plan.direct_trial, ..budget };
+    let budget = BudgetOptions { allows_trial: plan.config.disk_direct_trial, ..budget };
     let options = CommitterOptions { budget, held_bytes_max: plan.memory.unwritten / 2, ..Default::default() };
     let committer = Committer::new((journal, keeper), backlog, options, now);
     let channels = CommitterChannels {
