@@ -236,8 +236,10 @@ impl Driver {
     /// for a proposal of any size, and the rest only after the peer's next answer.
     pub(crate) fn fill_windows(&mut self) {
         let last = self.raw.raft.raft_log.last_index();
-        let peers: Vec<u64> = self.raw.raft.prs().iter().map(|(id, _)| *id).collect();
-        for peer in peers.into_iter().filter(|peer| *peer != self.replica.0) {
+        let peers = self.raw.raft.prs().iter().map(|(id, _)| *id).filter(|peer| *peer != self.replica.0);
+        // This is mostly empty, and then allocates nothing.
+        let behind = Vec::from_iter(peers.filter(|peer| self.next_for(*peer, last).is_some()));
+        for peer in behind {
             while let Some(next) = self.next_for(peer, last) {
                 self.raw.raft.send_append(peer);
                 if self.next_for(peer, last) == Some(next) {
@@ -336,14 +338,13 @@ impl Driver {
         if write.0 > self.last_write {
             return false;
         }
-        let mut released = Vec::new();
         while self.outstanding.front().is_some_and(|oldest| oldest.id <= write) {
             if let Some(done) = self.outstanding.pop_front() {
                 self.durable = self.durable.max(done.ready);
                 self.hard_states -= usize::from(done.hard_state);
                 self.memberships -= usize::from(done.membership);
                 self.cuts -= usize::from(done.cut.is_some());
-                released.extend(done.messages);
+                out.extend(done.messages.into_iter().map(|message| Output::Send { message }));
                 self.installed = done.snapshot.or(self.installed.take());
             }
         }
@@ -361,7 +362,6 @@ impl Driver {
                 self.call(|raw| raw.advance_apply_to(applied));
             }
         }
-        out.extend(released.into_iter().map(|message| Output::Send { message }));
         true
     }
 
@@ -424,12 +424,13 @@ impl Driver {
         } else {
             self.call(|raw| raw.on_persist_ready(number));
         }
-        let of_raft = |message| PeerMessage::from_raft(self.log, message);
-        let messages: Vec<PeerMessage> = messages.into_iter().filter_map(of_raft).collect();
-        let is_snapshot = |message: &PeerMessage| message.kind == MessageKind::Snapshot;
-        let (snapshots, messages) = messages.into_iter().partition(is_snapshot);
-        drained.snapshots.extend::<Vec<_>>(snapshots);
-        self.send(leads, messages, out);
+        let log = self.log;
+        for message in messages.into_iter().filter_map(|message| PeerMessage::from_raft(log, message)) {
+            match message.kind {
+                MessageKind::Snapshot => drained.snapshots.push(message),
+                _ => self.send(leads, [message], out),
+            }
+        }
         self.apply(&committed, drained);
     }
 

@@ -32,7 +32,8 @@ const _: () = assert!(SILENCE_MAX.as_millis() >= 4 * BEAT_INTERVAL.as_millis(), 
 const LINGER: Duration = Duration::from_millis(500);
 /// Bytes before each message.
 const LENGTH_BYTES: usize = 4;
-/// Bytes that a reader allocates for the next message, and the largest buffer that a writer keeps.
+/// Bytes that a reader allocates for the next message, and the largest buffer that a writer keeps
+/// after an empty message.
 const BUFFER_BYTES: usize = 64 << 10;
 
 /// The incoming direction of a connection.
@@ -73,13 +74,13 @@ pub fn halves(wire: Wire) -> Halves {
 #[derive(Debug)]
 pub struct MessageWriter<W> {
     stream: W,
-    buffer: BytesMut,
+    buffer: Vec<u8>,
 }
 
 impl<W: AsyncWrite + Unpin> MessageWriter<W> {
     /// Use it after the preface of the connection.
     pub fn new(stream: W) -> MessageWriter<W> {
-        MessageWriter { stream, buffer: BytesMut::new() }
+        MessageWriter { stream, buffer: Vec::new() }
     }
 
     /// Sends one message. Returns once the operating system has accepted all of its bytes. If the
@@ -89,19 +90,22 @@ impl<W: AsyncWrite + Unpin> MessageWriter<W> {
     /// Those of the connection; [`io::ErrorKind::InvalidInput`] for a message of more than
     /// [`GRPC_MESSAGE_BYTES_MAX`] bytes.
     pub async fn send(&mut self, message: &impl Message) -> io::Result<()> {
-        self.buffer.clear();
-        self.buffer.extend_from_slice(&[0; LENGTH_BYTES]);
-        message.encode(&mut self.buffer).map_err(io::Error::other)?;
-        let bytes = self.buffer.len() - LENGTH_BYTES;
+        let bytes = message.encoded_len();
         let length = u32::try_from(bytes).ok().filter(|_| bytes <= GRPC_MESSAGE_BYTES_MAX).ok_or_else(|| {
             io::Error::new(io::ErrorKind::InvalidInput, format!("a message of {bytes} bytes is larger than any"))
         })?;
-        self.buffer[..LENGTH_BYTES].copy_from_slice(&length.to_be_bytes());
+        self.buffer.clear();
+        if self.buffer.capacity() < LENGTH_BYTES + bytes {
+            // Growing it would copy the last message.
+            self.buffer = Vec::with_capacity(LENGTH_BYTES + bytes);
+        }
+        self.buffer.extend_from_slice(&length.to_be_bytes());
+        message.encode(&mut self.buffer).map_err(io::Error::other)?;
         self.stream.write_all(&self.buffer).await?;
         // TLS keeps what the system didn't take at once; it must not wait for the next message.
         self.stream.flush().await?;
-        if self.buffer.capacity() > BUFFER_BYTES {
-            self.buffer = BytesMut::new();
+        if bytes == 0 && self.buffer.capacity() > BUFFER_BYTES {
+            self.buffer = Vec::new();
         }
         Ok(())
     }

@@ -13,7 +13,7 @@ const HELD_MESSAGES_MAX: usize = 1024;
 impl Driver {
     /// Sends each message at once if it may leave early. All others wait until every earlier write
     /// is durable.
-    pub(crate) fn send(&mut self, leads: bool, messages: Vec<PeerMessage>, out: &mut Vec<Output>) {
+    pub(crate) fn send(&mut self, leads: bool, messages: impl IntoIterator<Item = PeerMessage>, out: &mut Vec<Output>) {
         let term_is_durable = self.hard_states == 0;
         for mut message in messages {
             let kind = message.kind;

@@ -340,7 +340,8 @@ impl<D: Disk> SegmentSide<D> {
     /// Applies one operation to the segments. After an error the operation can be repeated.
     fn apply(&mut self, replica: ReplicaId, op: &WriteOp) -> Result<(), StorageError> {
         let known = self.replicas.get_mut(&replica).ok_or_else(|| unknown(replica))?;
-        let log_dir = self.paths.log(known.meta.state.log);
+        let log_id = known.meta.state.log;
+        let log_dir = || self.paths.log(log_id);
         if let WriteOp::Create(create) = op {
             let dir = self.paths.replica(known.meta.state.log, replica);
             let identity = self.make.identity(known.meta.state.log, replica);
@@ -348,13 +349,13 @@ impl<D: Disk> SegmentSide<D> {
             options.segment_bytes = known.segment_bytes.unwrap_or(options.segment_bytes);
             let cache = self.make.cache.clone();
             known.log = Some(Log::create(self.disk.clone(), &dir, identity, create.start, options, cache)?);
-            self.unsynced_dirs.extend([log_dir, self.paths.logs.clone()]);
+            self.unsynced_dirs.extend([log_dir(), self.paths.logs.clone()]);
             return Ok(());
         }
         if let (WriteOp::Delete { .. }, None) = (op, &known.log) {
             // Its creation found no room, but may have made folders.
             if self.disk.remove_dir(&self.paths.replica(known.meta.state.log, replica)).is_ok() {
-                self.unsynced_dirs.insert(log_dir);
+                self.unsynced_dirs.insert(log_dir());
             }
             self.replicas.remove(&replica);
             self.may_have_empty_dirs = true;
@@ -377,7 +378,7 @@ impl<D: Disk> SegmentSide<D> {
                 self.write_back.synced(replica);
                 self.state_synced.remove(&replica);
                 known.log.expect("just seen").delete()?;
-                self.unsynced_dirs.insert(log_dir);
+                self.unsynced_dirs.insert(log_dir());
                 self.may_have_empty_dirs = true;
             }
             WriteOp::Direct { generation, position, frames } => log.adopt(*generation, *position, frames)?,
