@@ -344,7 +344,7 @@ impl Driver {
                 self.hard_states -= usize::from(done.hard_state);
                 self.memberships -= usize::from(done.membership);
                 self.cuts -= usize::from(done.cut.is_some());
-                out.extend(done.messages.into_iter().map(|message| Output::Send { message }));
+                done.messages.into_iter().for_each(|message| sending::release(message, out));
                 self.installed = done.snapshot.or(self.installed.take());
             }
         }

@@ -59,3 +59,17 @@ impl Driver {
         records != Some(0)
     }
 }
+
+/// Sends a message that has waited for a write. The appends of one sync get a single answer, since
+/// each answer costs the leader a step.
+pub(super) fn release(message: PeerMessage, out: &mut Vec<Output>) {
+    out.pop_if(|last| matches!(last, Output::Send { message: earlier } if replaces(&message, earlier)));
+    out.push(Output::Send { message });
+}
+
+/// Whether both accept appends of one leader, and `later` says all that `earlier` does.
+fn replaces(later: &PeerMessage, earlier: &PeerMessage) -> bool {
+    let accepts = |message: &PeerMessage| message.kind == MessageKind::AppendResponse && !message.reject;
+    let has_same_parties = (later.from, later.to, later.term) == (earlier.from, earlier.to, earlier.term);
+    accepts(later) && accepts(earlier) && has_same_parties && later.index >= earlier.index
+}

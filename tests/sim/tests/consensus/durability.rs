@@ -27,6 +27,19 @@ fn a_new_log_begins_above_its_first_term_also_after_a_power_loss() {
     cluster.heal_and_check();
 }
 
+#[test]
+fn the_appends_of_one_sync_get_one_answer() {
+    let (mut cluster, leader) = large(22, 3);
+    let [follower, absent] = others(leader)[..] else { panic!("there are two") };
+    let requests = ["a", "b", "c"].map(|text| cluster.propose(leader, named(text, None), Acks::Quorum));
+    cluster.settle_but(&[follower], &[absent]);
+    cluster.sync(follower, usize::MAX);
+    assert_eq!(cluster.network.len(), 1, "{:?}", cluster.network);
+    cluster.settle_but(&[follower], &[absent]);
+    assert_eq!(requests.map(|request| cluster.appended(request).base_offset), [0, 1, 2].map(Offset));
+    cluster.heal_and_check();
+}
+
 /// A lone voter elects itself and could send at once: killed before its sync, it would lead the
 /// same term again with other entries. The cluster checks that no leader speaks before its term is
 /// durable.
