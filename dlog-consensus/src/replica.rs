@@ -347,7 +347,7 @@ impl Replica {
         self.clip();
         // Whoever gets an ack must find the high watermark above it.
         self.note_progress(out);
-        if self.driver.is_leader() {
+        if self.driver.is_leader() && !self.pending.is_empty() {
             self.pending.release(self.term(), self.reached(), out);
         }
         self.reads.release(self.progress.commit, self.progress.high_watermark, out);

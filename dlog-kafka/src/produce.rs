@@ -126,7 +126,7 @@ pub async fn admit(broker: &Broker, order: &Order, request: ProduceRequest, vers
     let cluster = broker.context().cluster_id();
     let in_transaction = |id: &str| InTransaction { id: id.into(), registers: version >= REGISTERS_SINCE };
     let transaction = request.transactional_id.as_ref().map(|id| in_transaction(id));
-    let mut parts = Vec::new();
+    let mut parts = Vec::with_capacity(request.topic_data.iter().map(|topic| topic.partition_data.len()).sum());
     for topic in &request.topic_data {
         let named = match version {
             13.. => topic_ids::topic_of(cluster, topic.topic_id).map(TopicRef::Id).ok_or(ResponseError::UnknownTopicId),

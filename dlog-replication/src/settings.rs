@@ -234,8 +234,11 @@ impl TopicSettings {
 
     /// A partition that holds this many bytes refuses records; `None`: it never does.
     pub fn bound_bytes(&self) -> Option<u64> {
-        let is_suspended = self.is_suspended(DISCARD) && self.is_suspended("retention.bytes");
-        self.size_limit().filter(|_| self.discards_new() && !is_suspended)
+        // Every batch asks, and few topics have a bound, so the limit is parsed last.
+        if !self.discards_new() || (self.is_suspended(DISCARD) && self.is_suspended("retention.bytes")) {
+            return None;
+        }
+        self.size_limit()
     }
 
     /// `retention.bytes`, if the policy deletes.

@@ -64,8 +64,8 @@ struct Loading {
 
 /// The replicas of a shard, and the callers that wait for them.
 ///
-/// Invariant: `proposals` arrived after all other inputs so far, and are stepped before the next
-/// one.
+/// Invariant: `proposals` are stepped before any later input, except messages of peers and reports of
+/// syncs. Those have no order with proposals, and would split a log's proposals into several appends.
 pub struct Replicator<C> {
     host: Host,
     /// Bytes of proposals that go into logs in one step: well below what a journal group may hold.
@@ -176,7 +176,6 @@ impl<C> Replicator<C> {
 
     /// Steps a message from another node's replica.
     pub fn receive(&mut self, now: MonotonicTime, message: PeerMessage) {
-        self.pass_proposals(now);
         self.host.receive(now, message, &mut self.outputs);
     }
 
@@ -226,7 +225,7 @@ impl<C> Replicator<C> {
                 self.ending.remove(&replica);
                 self.ended.push((replica, log));
             }
-            self.step(now, replica, Input::Persisted { write });
+            self.host.step(now, replica, Input::Persisted { write }, &mut self.outputs);
         }
     }
 

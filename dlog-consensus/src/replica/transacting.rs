@@ -79,10 +79,12 @@ impl Replica {
 
     /// Moves the oldest aborts from the producer table into the log, if there are enough of them.
     pub(super) fn list_aborts(&mut self, now: MonotonicTime, out: &mut Vec<Output>) {
-        let Some(oldest) = self.producers.table().transactions.aborts().recent().get(..self.options.aborts_per_list)
-        else {
+        let transactions = &self.producers.table().transactions;
+        // Every step comes here, and the index would cost most of them a cache miss.
+        if !transactions.had_any() {
             return;
-        };
+        }
+        let Some(oldest) = transactions.aborts().recent().get(..self.options.aborts_per_list) else { return };
         let view = &self.driver.storage().view;
         let (last, in_flight) = (view.last().index, view.frame(self.listed).filter(|_| self.listed > view.applied()));
         if in_flight.is_none_or(|frame| frame.kind != FrameKind::Transaction) && self.check_knows_producers().is_ok() {

@@ -184,7 +184,9 @@ async fn deliver(
 ) -> bool {
     let own = context.node_id();
     let refuse = |log, text| refuse(context, peer, log, text, refusals);
-    let mut by_shard: Vec<FromPeers> = inboxes.iter().map(|_| FromPeers::default()).collect();
+    let share = bundle.messages.len() / inboxes.len();
+    let empty = |_| FromPeers { messages: Vec::with_capacity(share), ..FromPeers::default() };
+    let mut by_shard: Vec<FromPeers> = inboxes.iter().map(empty).collect();
     match heartbeats::unpack(peer, own, &bundle) {
         Ok(heartbeats) => {
             for heartbeat in heartbeats {
