@@ -226,7 +226,7 @@ fn a_cluster_heals_on_a_disk_that_its_load_exceeds() {
 
 #[test]
 fn a_forced_recovery_keeps_what_has_survived_and_gives_no_offset_twice() {
-    let reports = run_all(Shape::Recovery, 50, 5_000);
+    let reports = run_all(Shape::Recovery, 100, 5_000);
     let happened = [
         ("kept logs", sum(&reports, |c| c.recovered[0])),
         ("forced logs", sum(&reports, |c| c.recovered[1])),
