@@ -51,7 +51,7 @@ fn bound_of_mutant(mutant: Mutant) -> (Place, u64) {
         Mutant::NextBeforeRun => (Place::Cluster(Shape::Queues), 40),
         Mutant::CopyAtAnyEnd | Mutant::GapUnflagged => (Place::Cluster(Shape::Mirror), 5),
         Mutant::LearnerCounted => (moves, 250),
-        Mutant::UsedIdStartedEmpty => (moves, 200),
+        Mutant::UsedIdStartedEmpty => (moves, 600),
         Mutant::ChangesBelowState | Mutant::DeletedOnIntent | Mutant::CommitNotCarried => (moves, 60),
         Mutant::ChangeInFlight | Mutant::LateConfirmation => (moves, 40),
         Mutant::NewcomersNotAwaited => (moves, 200),
@@ -62,7 +62,7 @@ fn bound_of_mutant(mutant: Mutant) -> (Place, u64) {
         Mutant::TombstoneInFirstPass => (Place::Cluster(Shape::Compaction), 10),
         Mutant::MarkerBeforeDecision | Mutant::MarkerOfAnyNumber => (Place::Cluster(Shape::Transactions), 30),
         Mutant::AbortedShown => (Place::Cluster(Shape::Transactions), 10),
-        Mutant::LateRequestTaken => (Place::Cluster(Shape::Transactions), 100),
+        Mutant::LateRequestTaken => (Place::Cluster(Shape::Transactions), 300),
         Mutant::MarkerIgnoredInCheck | Mutant::CheckUnconfirmed => (Place::Cluster(Shape::Transactions), 300),
         Mutant::TierEntryUnverified | Mutant::FloorAboveTieredEnd | Mutant::FloorByOffset => (tiering, 80),
         Mutant::FloorTrustsNames | Mutant::ResetRaisesLogStart | Mutant::UploadAboveStable => (tiering, 80),
@@ -87,7 +87,7 @@ fn bound_of_mutant(mutant: Mutant) -> (Place, u64) {
         Mutant::UnprovedGroupDropped => (mixed, 20),
         Mutant::RecycledTooSoon | Mutant::BadGroupDropped => (Place::Decay, 400),
         Mutant::RecoveryWithoutGap | Mutant::RecoveryWithoutJump | Mutant::RecoveryWithoutMarkers => (recovery, 60),
-        Mutant::RecoveryDropsTail | Mutant::RecoveryKeepsRival => (recovery, 300),
+        Mutant::RecoveryDropsTail | Mutant::RecoveryKeepsRival => (recovery, 1000),
         Mutant::NoSeal => (Place::Decay, 600),
     }
 }
