@@ -29,11 +29,10 @@ fn bound_of_mutant(mutant: Mutant) -> (Place, u64) {
         Mutant::AnswerBeforeSync | Mutant::VoteBeforeSync | Mutant::MustSyncIgnored => (mixed, 60),
         Mutant::OwnCopyBeforeSync => (bad_disks, 60),
         Mutant::LeadsBeforeTerm => (Place::Scenario("lone_voter"), 1),
-        Mutant::AckedOnLeader => (mixed, 30),
+        Mutant::AckedOnLeader | Mutant::ProducersNotRebuilt => (mixed, 30),
         Mutant::DuplicateAckedAtOnce => (splits, 40),
         Mutant::OverlayKept => (asked, 200),
         Mutant::NoOverlay | Mutant::EarlyProducers | Mutant::SequenceUnchecked => (mixed, 30),
-        Mutant::ProducersNotRebuilt => (mixed, 30),
         Mutant::SnapshotWithoutProducers => (mixed, 40),
         Mutant::SnapshotOfPlace => (mixed, 120),
         Mutant::StateOfApplied => (mixed, 150),
@@ -87,7 +86,8 @@ fn bound_of_mutant(mutant: Mutant) -> (Place, u64) {
         Mutant::UnprovedGroupDropped => (mixed, 20),
         Mutant::RecycledTooSoon | Mutant::BadGroupDropped => (Place::Decay, 400),
         Mutant::RecoveryWithoutGap | Mutant::RecoveryWithoutJump | Mutant::RecoveryWithoutMarkers => (recovery, 60),
-        Mutant::RecoveryDropsTail | Mutant::RecoveryKeepsRival => (recovery, 1000),
+        Mutant::RecoveryDropsTail => (recovery, 1000),
+        Mutant::RecoveryKeepsRival => (recovery, 300),
         Mutant::NoSeal => (Place::Decay, 600),
     }
 }
