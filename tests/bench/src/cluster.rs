@@ -57,7 +57,7 @@ pub const PARTS: &[Part] = &[
     },
     Part {
         name: "variants",
-        about: "against Kafka when syncs take 2 ms longer, and with Kafka's Java tools",
+        about: "against Kafka with reads from the page cache, and with Kafka's Java tools",
         rounds: 3,
         run: versus::variants,
     },

@@ -2,6 +2,7 @@
 
 use crate::Result;
 use crate::scale::Scale;
+use dlog_cluster_tests::{Verb, binary};
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -19,14 +20,20 @@ pub fn describe(folder: impl AsRef<Path>, scale: Scale) -> Result<String> {
     let (device, mounts) = (device(folder.as_ref())?, read("/proc/self/mountinfo"));
     let file_system = file_system(&mounts, &device).unwrap_or("an unknown file system");
     let journal = if file_system == "ext4" && !has_ext4_journal(&device) { " without a journal" } else { "" };
-    let profile = if cfg!(debug_assertions) { "development build" } else { "optimised build" };
+    let build = build_of(&binary::dlog());
     let warning = scale.pick("", "- Run with `--tiny`: the figures are meaningless\n");
     Ok(format!(
         "{warning}- Machine: {cores} cores of {cpu}, Linux {kernel}, {file_system}{journal}\n\
          - Load average at the start: {load}\n\
-         - Version: dlog {}, {profile}\n",
-        env!("CARGO_PKG_VERSION")
+         - Version: {build}\n"
     ))
+}
+
+/// `DLOG_BIN` may name any build, so the harness's own version and profile would not do.
+fn build_of(dlog: &Path) -> String {
+    let version = Verb::of(dlog, "", ["--version"]).ok();
+    let folder = dlog.parent().and_then(Path::file_name).unwrap_or_default();
+    format!("{}, from the folder `{}`", version.text().trim(), folder.display())
 }
 
 /// The device number as `MAJOR:MINOR`.

@@ -1,42 +1,27 @@
 //! The rows of the cluster's page: which samples are compared, and their targets.
 
 use super::events::EVENTS;
-use super::versus::loads::{BULK, FAILOVER, JAVA, Load, SLOW_DISK, STEADY};
+use super::versus::loads::{self, BULK, CACHED_READS, FAILOVER, JAVA, Load, SLOW_SYNCS, STEADY};
 use super::{pipeline, production, volumes};
 use crate::report::Target::{self, AtLeast, AtMost};
 use crate::report::{Row, Table};
 
 const NONE: Target = Target::None;
 const OVER_TLS: &str = "Over TLS, against Kafka, which doesn't sync";
-const WITH_CONSUMERS: &str = "With consumers, against Kafka, which doesn't sync";
+const ONLY_WRITES: &str = "Only writes, against Kafka, which doesn't sync";
+const BOTH_SYNC: &str = "Against Kafka with `flush.messages=1`";
 const DISK: &str = "raw disk";
 /// The systems of the part `versus`: their names in samples, and their labels.
 const KAFKA: [&str; 2] = ["kafka", "Kafka"];
 const SYNCED: [&str; 2] = ["synced", "Kafka, synced"];
 const OTHER: [&str; 2] = ["other", "other binary"];
 
-/// The rows of the page. The terminal gets all of [`tables`].
+/// The rows of the page, which all come from one run. The terminal gets all of [`tables`].
 pub fn published() -> Vec<Table> {
-    let some = |rows: Vec<Row>, words: &[&str]| {
-        Vec::from_iter(rows.into_iter().filter(|row| words.iter().any(|word| row.label.contains(word))))
-    };
     let tables = [
         Table { title: OVER_TLS, rows: production::rows(KAFKA) },
-        Table { title: WITH_CONSUMERS, rows: pipeline::rows(KAFKA) },
-        Table { title: "Writing or reading alone, against Kafka, which doesn't sync", rows: chart() },
-        Table {
-            title: "Against Kafka with `flush.messages=1`",
-            rows: some(versus(STEADY, &[SYNCED]), &["One", "32", "6 part"]),
-        },
-        Table {
-            title: "Against Kafka, with syncs delayed by 2 ms",
-            rows: some(versus(SLOW_DISK, &[KAFKA]), &["One", "Bulk"]),
-        },
-        Table {
-            title: "Growth",
-            rows: some(growth(), &["partitions, peak", "partitions, an idle", "partitions, from", "GB, from"]),
-        },
-        Table { title: "With TLS", rows: some(pair("tls", "plain", "plain text"), &["Latency of one"]) },
+        Table { title: ONLY_WRITES, rows: whole(KAFKA) },
+        Table { title: BOTH_SYNC, rows: versus(loads::SYNCED, SYNCED) },
     ];
     tables.into_iter().chain(volumes::rows::published()).collect()
 }
@@ -44,12 +29,12 @@ pub fn published() -> Vec<Table> {
 pub fn tables() -> Vec<Table> {
     let tables = [
         Table { title: OVER_TLS, rows: production::rows(KAFKA) },
-        Table { title: WITH_CONSUMERS, rows: pipeline::rows(KAFKA) },
-        Table { title: "Against Kafka, which doesn't sync", rows: chart().into_iter().chain(limits()).collect() },
-        Table { title: "Against Kafka with `flush.messages=1`", rows: versus(STEADY, &[SYNCED]) },
+        Table { title: "With consumers, against Kafka, which doesn't sync", rows: pipeline::rows(KAFKA) },
+        Table { title: ONLY_WRITES, rows: whole(KAFKA).into_iter().chain(limits()).collect() },
+        Table { title: BOTH_SYNC, rows: versus(loads::SYNCED, SYNCED) },
         Table { title: "librdkafka's share of the CPU", rows: STEADY.iter().map(client_share).collect() },
-        Table { title: "Against Kafka, with syncs delayed by 2 ms", rows: versus(SLOW_DISK, &[KAFKA, SYNCED]) },
-        Table { title: "Against Kafka, with its Java tools", rows: versus(JAVA, &[KAFKA]) },
+        Table { title: "Against Kafka, from the page cache", rows: versus(CACHED_READS, KAFKA) },
+        Table { title: "Against Kafka, with its Java tools", rows: versus(JAVA, KAFKA) },
         Table { title: "The Java tools' share of the CPU", rows: JAVA.iter().map(client_share).collect() },
         Table { title: "Growth", rows: growth() },
         Table { title: "With dlog's own client", rows: overview() },
@@ -58,6 +43,7 @@ pub fn tables() -> Vec<Table> {
         Table { title: "With syncs delayed by 2 ms", rows: overlap() },
         Table { title: "With TLS", rows: pair("tls", "plain", "plain text") },
         Table { title: "Against another binary, with librdkafka", rows: whole(OTHER) },
+        Table { title: "Against another binary, from the page cache", rows: versus(CACHED_READS, OTHER) },
         Table { title: "Against another binary, with consumers", rows: pipeline::rows(OTHER) },
         Table { title: "Against another binary, over TLS", rows: production::rows(OTHER) },
         Table { title: "Against another binary", rows: pair("this", "other", "other binary") },
@@ -71,18 +57,18 @@ pub fn chart() -> Vec<Row> {
 }
 
 fn whole(system @ [name, label]: [&str; 2]) -> Vec<Row> {
-    let mut rows = versus(&[STEADY, &[FAILOVER]].concat(), &[system]);
+    let mut rows = versus(&[STEADY, &[SLOW_SYNCS, FAILOVER]].concat(), system);
     rows.push(Row::new("Peak memory of a node", "MiB", "dlog.memory", NONE).against(label, format!("{name}.memory")));
     rows
 }
 
-fn versus(loads: &[Load], systems: &[[&str; 2]]) -> Vec<Row> {
-    let row = |load: &Load, system @ [name, label]: [&str; 2]| {
+fn versus(loads: &[Load], system @ [name, label]: [&str; 2]) -> Vec<Row> {
+    let row = |load: &Load| {
         let goal = if system == KAFKA { load.goal } else { NONE };
         Row::new(load.label, load.figure.1, format!("dlog.{}", load.name), goal)
             .against(label, format!("{name}.{}", load.name))
     };
-    loads.iter().flat_map(|load| systems.iter().map(move |system| row(load, *system))).collect()
+    loads.iter().map(row).collect()
 }
 
 /// The goals of the part `versus` that don't refer to Kafka.

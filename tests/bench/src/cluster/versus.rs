@@ -6,7 +6,7 @@ mod clients;
 pub mod loads;
 
 use super::brokers::Brokers;
-use super::{NODES, field, programs, raw_writers, rest};
+use super::{NODES, field, programs, raw_writers};
 use crate::disk::Layout;
 use crate::samples::{Samples, median};
 use crate::scratch::Scratch;
@@ -19,8 +19,11 @@ use serde_json::Value;
 use std::path::Path;
 use std::time::Duration;
 
+const FIRST_WRITES_MS: u64 = 100;
 const TRIAL_MS: u64 = 800;
-const ROUND_MS: u64 = 1500;
+/// In a shorter round, Kafka's records would all stay in the page cache.
+const RATE_ROUND_MS: u64 = 15_000;
+const LATENCY_ROUND_MS: u64 = 3000;
 const WARM_UP_PASSES: usize = 4;
 
 /// A cluster with one choice of topic settings.
@@ -47,26 +50,20 @@ struct Versus<'a> {
 
 pub fn kafka(bench: &Bench, samples: &mut Samples) -> Result<()> {
     let scratch = bench.scratch()?;
-    let mut versus = Versus::with_kafka(bench, &scratch, &[], samples)?;
-    versus.compare_with_kafka(loads::STEADY)?;
+    let switch = scratch.path("slow");
+    let mut versus = Versus::with_kafka(bench, &scratch, &programs::slow_syncs(&scratch, &switch)?, samples)?;
+    versus.compare(loads::STEADY, &[DLOG, KAFKA])?;
+    versus.compare(loads::SYNCED, &[SYNCED])?;
+    versus.compare_with_slow_syncs(&switch)?;
     let bytes = raw_writers(&scratch, Layout::Allocated).throughput(4 * MIB, bench.scale.pick(100, 1))?;
     versus.samples.add("disk.bulk", bytes / (NODES.len() * KIB) as f64);
     versus.finish([DLOG, KAFKA])
 }
 
-/// Slow syncs and Java's tools share one part, so that Kafka is warmed up once for both.
 pub fn variants(bench: &Bench, samples: &mut Samples) -> Result<()> {
     let scratch = bench.scratch()?;
-    let switch = scratch.path("slow");
-    let mut versus = Versus::with_kafka(bench, &scratch, &programs::slow_syncs(&scratch, &switch)?, samples)?;
-    std::fs::write(&switch, "")?;
-    versus.compare_with_kafka(loads::SLOW_DISK)?;
-    for system in [DLOG.name, SYNCED.name] {
-        if versus.samples.get(&format!("{system}.slow-one")).is_none_or(|ms| median(ms) < programs::SYNC_DELAY_MS) {
-            return Err(format!("the syncs of `{system}` were not delayed; it must be linked dynamically").into());
-        }
-    }
-    std::fs::remove_file(switch)?;
+    let mut versus = Versus::with_kafka(bench, &scratch, &[], samples)?;
+    versus.compare(loads::CACHED_READS, &[DLOG, KAFKA])?;
     versus.compare(loads::JAVA, &[DLOG, KAFKA])
 }
 
@@ -75,6 +72,7 @@ pub fn versions(bench: &Bench, other: &Path, samples: &mut Samples) -> Result<()
     let mut versus = Versus::new(bench, &scratch, Brokers::dlog(other, &scratch.path("other"), &[]), &[], samples)?;
     versus.warm_up(OTHER, &[(loads::BULK, 2000)])?;
     versus.compare(loads::STEADY, &[DLOG, OTHER])?;
+    versus.compare(loads::CACHED_READS, &[DLOG, OTHER])?;
     versus.finish([DLOG, OTHER])
 }
 
@@ -130,43 +128,52 @@ impl<'a> Versus<'a> {
         Ok(output)
     }
 
-    /// Idle partitions slow Kafka down, so its synced topics come after the others are deleted.
-    fn compare_with_kafka(&mut self, loads: &[Load]) -> Result<()> {
-        self.compare(loads, &[DLOG, KAFKA])?;
-        let writes = loads.iter().filter(|load| !load.client.reads() && load.idle_partitions == 0);
-        self.compare(&Vec::from_iter(writes.copied()), &[SYNCED])
+    fn compare_with_slow_syncs(&mut self, switch: &Path) -> Result<()> {
+        std::fs::write(switch, "")?;
+        self.compare(&[loads::SLOW_SYNCS], &[DLOG, KAFKA])?;
+        let latencies = self.samples.get(&format!("{}.{}", DLOG.name, loads::SLOW_SYNCS.name));
+        if latencies.is_none_or(|ms| median(ms) < programs::SYNC_DELAY_MS) {
+            return Err("dlog's syncs were not delayed; it must be linked dynamically".into());
+        }
+        Ok(std::fs::remove_file(switch)?)
     }
 
-    /// Each load that writes has the clusters to itself, with new topics.
     fn compare(&mut self, loads: &[Load], systems: &[System]) -> Result<()> {
-        for loads in loads.chunk_by(|_, next| next.client.reads()) {
-            let Load { partitions, idle_partitions, .. } = loads[0];
-            if idle_partitions > 0 {
-                self.clusters.iter().for_each(|cluster| cluster.create_topic("idle", idle_partitions, &[]));
-            }
+        for load in loads {
+            let mut turns = Vec::new();
             for system in systems {
-                self.clusters[system.cluster].create_topic(system.name, partitions, system.settings);
+                self.create_topics(*system, load)?;
+                turns.push((*system, self.best_settings(*system, load)?));
+                self.clear();
             }
-            rest(self.scratch, self.bench.scale)?;
-            loads.iter().try_for_each(|load| self.measure(load, systems))?;
-            self.clear();
+            for _ in 0..self.bench.rounds {
+                turns.iter().try_for_each(|(system, settings)| self.round(*system, load, settings))?;
+                turns.reverse();
+            }
         }
         Ok(())
     }
 
-    fn measure(&mut self, load: &Load, systems: &[System]) -> Result<()> {
-        let cores = std::thread::available_parallelism()?.get() as f64;
-        let turns = systems.iter().map(|system| Ok((*system, self.best_settings(*system, load)?)));
-        let mut turns = turns.collect::<Result<Vec<_>>>()?;
-        for _ in 0..self.bench.rounds {
-            for (system, settings) in &turns {
-                let output = self.run("round", *system, load, settings, ROUND_MS)?;
-                let name = format!("{}.{}", system.name, load.name);
-                self.samples.add(format!("{name}.client"), 100.0 * field(&output, "client_cores")? / cores);
-                self.samples.add(name, field(&output, load.figure.0)?);
-            }
-            turns.reverse();
+    fn create_topics(&mut self, system: System, load: &Load) -> Result<()> {
+        if load.idle_partitions > 0 {
+            self.clusters[system.cluster].create_topic("idle", load.idle_partitions, &[]);
         }
+        self.clusters[system.cluster].create_topic(system.name, load.partitions, system.settings);
+        // Kafka calls replicas in sync before it has created their logs, and a reader needs records.
+        let ms = if load.client.reads() { RATE_ROUND_MS } else { FIRST_WRITES_MS };
+        self.run("first writes", system, &loads::BULK, loads::TO_ALL_PARTITIONS, ms).map(drop)
+    }
+
+    /// Each round has new topics, because all rounds of a bulk load would fill a small disk.
+    fn round(&mut self, system: System, load: &Load, settings: &str) -> Result<()> {
+        self.create_topics(system, load)?;
+        let ms = if load.is_rate() { RATE_ROUND_MS } else { LATENCY_ROUND_MS };
+        let output = self.run("round", system, load, settings, ms)?;
+        let name = format!("{}.{}", system.name, load.name);
+        let cores = std::thread::available_parallelism()?.get() as f64;
+        self.samples.add(format!("{name}.client"), 100.0 * field(&output, "client_cores")? / cores);
+        self.samples.add(name, field(&output, load.figure.0)?);
+        self.clear();
         Ok(())
     }
 

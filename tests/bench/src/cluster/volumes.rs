@@ -44,11 +44,21 @@ struct Disk {
     has_slow_syncs: bool,
     loads: &'static [Load],
     round_ms: u64,
+    /// How often a load at full speed is measured in one round of the part.
+    repeats: usize,
 }
 
 /// A quarter of a common volume's bytes, so that two cores can fill it.
-const SMALL: Disk =
-    Disk { name: "30 MB/s", mb_per_second: Some(30), has_slow_syncs: false, loads: &LOADS, round_ms: 20_000 };
+const SMALL: Disk = Disk {
+    name: "30 MB/s",
+    mb_per_second: Some(30),
+    has_slow_syncs: false,
+    loads: &LOADS,
+    round_ms: 20_000,
+    repeats: 1,
+};
+/// A published rate is the median of three.
+const PUBLISHED: Disk = Disk { repeats: 3, ..SMALL };
 /// The disks on which two versions are compared.
 const DISKS: [Disk; 5] = [
     Disk { round_ms: 10_000, ..SMALL },
@@ -68,7 +78,7 @@ enum System<'a> {
 
 pub fn kafka(bench: &Bench, samples: &mut Samples) -> Result<()> {
     let systems = [("dlog", System::Dlog(&binary::dlog())), ("apart", System::Apart), ("kafka", System::Kafka)];
-    compare(bench, &systems, SMALL, samples)
+    compare(bench, &systems, PUBLISHED, samples)
 }
 
 pub fn versions(bench: &Bench, other: &Path, samples: &mut Samples) -> Result<()> {
@@ -80,7 +90,8 @@ fn compare(bench: &Bench, systems: &[(&str, System)], disk: Disk, samples: &mut 
     for (name, system) in systems.repeat(bench.rounds) {
         on_disks(bench, system, disk, |run| {
             for load in disk.loads {
-                run.measure(load, disk, &load.sample(name, disk), samples)?;
+                let repeats = if load.rate == 0 { bench.scale.pick(disk.repeats, 1) } else { 1 };
+                (0..repeats).try_for_each(|_| run.measure(load, disk, &load.sample(name, disk), samples))?;
             }
             samples.add(format!("{name}.volumes.memory"), run.peak_mib());
             Ok(())

@@ -69,7 +69,7 @@ impl Clients {
         let records = self.scale.pick(400_000, 1000);
         let java = Verb::of(Path::new("java"), "", programs::java_arguments()?);
         let tool = if run.client.reads() {
-            java.args(format!("org.apache.kafka.tools.ConsumerPerformance --num-records {}", 3 * records).split(' '))
+            java.args(format!("org.apache.kafka.tools.ConsumerPerformance --num-records {records}").split(' '))
         } else {
             let flags = format!("--num-records {records} --warmup-records {} --throughput -1", records / 2);
             let tool = java.args(["org.apache.kafka.tools.ProducerPerformance", "--payload-file"]);

@@ -9,11 +9,11 @@ pub enum Client {
     Producers { count: u32, window: u32 },
     /// One record at a time by librdkafka, while the leader is killed.
     Failover,
-    /// librdkafka reads what the load before has written.
+    /// librdkafka reads what a bulk load has written.
     Consumer,
     /// Kafka's `kafka-producer-perf-test`.
     JavaProducer,
-    /// Kafka's `kafka-consumer-perf-test` reads what the load before has written.
+    /// Kafka's `kafka-consumer-perf-test` reads what a bulk load has written.
     JavaConsumer,
 }
 
@@ -79,11 +79,14 @@ const IN_FLIGHT: Load = Load {
     ..PRODUCERS
 };
 
+/// Each record goes to a random partition.
+pub const TO_ALL_PARTITIONS: &str = "linger.ms=20 sticky.partitioning.linger.ms=0";
+
 pub const BULK: Load = Load {
     name: "bulk",
     label: "Bulk, 6 partitions",
     client: Client::Producers { count: 1, window: 16_384 },
-    settings: &["linger.ms=5", "linger.ms=20 sticky.partitioning.linger.ms=0"],
+    settings: &["linger.ms=5", TO_ALL_PARTITIONS],
     goal: AtLeast(2.0),
     ..PRODUCERS
 };
@@ -111,8 +114,13 @@ pub const STEADY: &[Load] = &[
     IN_FLIGHT,
     Load { name: "partitions", label: "Bulk, 200 partitions", partitions: 200, goal: AtLeast(1.5), ..BULK },
     BULK,
-    READING,
 ];
+
+/// These also run against a Kafka that syncs.
+pub const SYNCED: &[Load] = &[ONE, PRODUCERS, BULK];
+
+/// A reader is done with a topic within seconds, which is too short for the published rates.
+pub const CACHED_READS: &[Load] = &[READING];
 
 /// It comes last, because a restarted JVM is cold.
 pub const FAILOVER: Load = Load {
@@ -125,12 +133,8 @@ pub const FAILOVER: Load = Load {
     ..ONE
 };
 
-pub const SLOW_DISK: &[Load] = &[
-    Load { name: "slow-one", goal: Target::None, ..ONE },
-    Load { name: "slow-producers", goal: Target::None, ..PRODUCERS },
-    Load { name: "slow-flight", goal: Target::None, ..IN_FLIGHT },
-    Load { name: "slow-bulk", goal: Target::None, ..BULK },
-];
+pub const SLOW_SYNCS: Load =
+    Load { name: "slow-one", label: "One at a time, syncs 2 ms slower", goal: Target::None, ..ONE };
 
 pub const JAVA: &[Load] = &[
     Load {

@@ -26,18 +26,9 @@ pub fn published() -> Vec<Table> {
         let loads = LOADS.iter().map(|load| load.row(system, ["kafka", "Kafka"], SMALL, load.goals[goal]));
         loads.chain([memory.against("Kafka", "kafka.volumes.memory")]).collect()
     };
-    let strain = vec![
-        Row::new("p99 at 10 MB/s while a node catches up", "ms", "strain.catching-up", AtMost(2.0))
-            .against("before", "strain.calm"),
-        Row::new("Its time to catch up on a minute", "s", "strain.caught-up", Target::None),
-        Row::new("Peak memory after two minutes at 60 MB/s", "MiB", "strain.late", AtMost(1.1))
-            .against("after 40 s", "strain.early"),
-        Row::new("Changes of leaders in that time", "elections", "strain.elections", AtMost(0.0)),
-    ];
     vec![
         Table { title: "On volumes of 30 MB/s, against Kafka, which doesn't sync", rows: against_kafka("dlog", 0) },
         Table { title: "With a journal disk: two such volumes against Kafka's one", rows: against_kafka("apart", 1) },
-        Table { title: "One such volume under strain", rows: strain },
     ]
 }
 
@@ -61,8 +52,17 @@ pub fn tables() -> Vec<Table> {
             row
         })
     });
+    let strain = vec![
+        Row::new("p99 at 10 MB/s while a node catches up", "ms", "strain.catching-up", AtMost(2.0))
+            .against("before", "strain.calm"),
+        Row::new("Its time to catch up on a minute", "s", "strain.caught-up", Target::None),
+        Row::new("Peak memory after two minutes at 60 MB/s", "MiB", "strain.late", AtMost(1.1))
+            .against("after 40 s", "strain.early"),
+        Row::new("Changes of leaders in that time", "elections", "strain.elections", AtMost(0.0)),
+    ];
     let mut tables = published();
     tables.extend([
+        Table { title: "One such volume under strain", rows: strain },
         Table { title: "What the volumes write for a byte of records", rows: counted("bytes", "bytes") },
         Table { title: "Their writes for a MB of records", rows: counted("writes", "writes") },
         Table { title: "Against another binary, on several disks", rows: versions.collect() },
