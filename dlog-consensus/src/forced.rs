@@ -11,13 +11,13 @@ use dlog_core::write::{LogPoint, WriteOp};
 use dlog_core::{LogId, LogIndex, Offset, ReplicaId};
 use dlog_replication::Intent;
 
-/// The payloads of the configuration entries that make a replica the only member, for this intent.
-/// Also returns the membership after them.
-pub fn sole_member(replica: ReplicaId, mut membership: Membership, version: LogIndex) -> (Vec<Bytes>, Membership) {
-    let intent = Intent { version, voters: [replica].into(), learners: [].into(), confirmed: false };
+/// The payloads of the configuration entries that make these replicas the only members, for this intent.
+/// Also returns the membership after them. There must be a replica, and all must have the same log.
+pub fn only_members(replicas: &[ReplicaId], mut membership: Membership, version: LogIndex) -> (Vec<Bytes>, Membership) {
+    let intent = Intent { version, voters: replicas.iter().copied().collect(), learners: [].into(), confirmed: false };
     let mut payloads = Vec::new();
     loop {
-        let change = match next_step(replica, &membership, Some(&intent), |_| true) {
+        let change = match next_step(replicas[0], &membership, Some(&intent), |_| true) {
             Step::Propose(change) => change,
             Step::HandOver => Change::Leave,
             Step::Reached | Step::Rest | Step::Wait(_) => return (payloads, membership),

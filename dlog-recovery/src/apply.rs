@@ -1,7 +1,7 @@
 //! Writes one survivor's part of a [`Plan`]. Each step first looks whether it is done, so the whole can
 //! be repeated after a crash or a full disk. The node must not start in between.
 
-use crate::plan::{Change, Plan};
+use crate::plan::{Action, Change, LogPlan, Plan};
 use crate::state::Entries;
 use bytes::Bytes;
 use dlog_consensus::{Membership, forced};
@@ -12,7 +12,7 @@ use dlog_core::{
     Boot, Frame, FrameKind, Identity, LogId, LogIndex, Offset, PeerStarts, ReplicaId, ShardId, TimestampMs, batch, copy,
 };
 use dlog_storage::directory::boots;
-use dlog_storage::recovery::set_replica_aside;
+use dlog_storage::recovery::aside;
 use dlog_storage::space::space_keeper::open_store;
 use dlog_storage::{Disk, ShardIdentity, ShardStore, StateStore, StorageError, StoreOptions};
 use std::collections::BTreeMap;
@@ -51,29 +51,14 @@ pub fn apply<D: Disk>(
 ) -> Result<Vec<NewState>, StorageError> {
     let mut states = Vec::new();
     for shard in (0..identity.shards).map(ShardId) {
-        let (store, restored) = open_store(disk, ShardIdentity { cluster: identity.cluster, shard }, options)?;
-        let mut writer =
-            Writer { store, plan, last: restored.iter().map(|it| (it.state.replica, it.last.index)).collect() };
-        for (log, replica) in restored.iter().map(|it| (it.state.log, it.state.replica)) {
-            let stays = plan.logs.get(&log).is_some_and(|it| it.remaining.replicas().contains(&replica));
-            // Other replicas of a forced log could elect a rival.
-            if !stays && !plan.catalogue.was_deleted(log) && !mutants::is(Mutant::RecoveryKeepsRival) {
-                set_replica_aside(disk, shard, log, replica)?;
-                writer.write(
-                    log,
-                    replica,
-                    LogIndex::ZERO,
-                    vec![WriteOp::Delete { ended: plan.catalogue.applied() }],
-                )?;
-            }
-        }
         let is_here = |it: &&ReplicaId| {
             it.node() == identity.node && dlog_shard::shard_of(**it, identity.shards.into()) == usize::from(shard.0)
         };
-        for (log, of_log) in &plan.logs {
-            if let Some(replica) = of_log.remaining.replicas().iter().find(is_here) {
-                states.extend(writer.change(*log, *replica, &of_log.change)?);
-            }
+        let own = |(log, of_log): (&LogId, &LogPlan)| Some((*of_log.remaining.replicas().iter().find(is_here)?, *log));
+        let own = BTreeMap::from_iter(plan.logs.iter().filter_map(own));
+        let mut writer = Writer::open(disk, ShardIdentity { cluster: identity.cluster, shard }, options, plan, &own)?;
+        for (replica, log) in own {
+            states.extend(writer.change(log, replica)?);
         }
         writer.store.close(Vec::new())?;
     }
@@ -94,8 +79,43 @@ struct Writer<'a, D: Disk> {
     last: BTreeMap<ReplicaId, LogIndex>,
 }
 
-impl<D: Disk> Writer<'_, D> {
-    fn change(&mut self, log: LogId, replica: ReplicaId, change: &Change) -> Result<Option<NewState>, StorageError> {
+impl<'a, D: Disk> Writer<'a, D> {
+    /// Opens a shard with the replicas that are its `own` by the plan, and sets the others aside.
+    fn open(
+        disk: &D,
+        shard: ShardIdentity,
+        options: StoreOptions,
+        plan: &'a Plan,
+        own: &BTreeMap<ReplicaId, LogId>,
+    ) -> Result<Self, StorageError> {
+        let (mut store, mut restored) = open_store(disk, shard, options)?;
+        let is_forced = |log: &LogId| !log.has_state() && plan.logs[log].action == Action::Force;
+        let mut lacking = own.clone();
+        restored.iter().for_each(|it| _ = lacking.remove(&it.state.replica));
+        if lacking.values().any(is_forced) {
+            store.close(Vec::new())?;
+            let back = aside::bring_back(disk, shard, |replica| lacking.contains_key(&replica))?;
+            if let Some((replica, _)) = lacking.iter().find(|(it, log)| is_forced(log) && !back.contains(it)) {
+                let detail = format!("replica {replica} was there when the report was made; put its folder back");
+                return Err(StorageError::NeedsOperator { path: format!("shard-{}/aside", shard.shard), detail });
+            }
+            (store, restored) = open_store(disk, shard, options)?;
+        }
+        let last = restored.iter().map(|it| (it.state.replica, it.last.index)).collect();
+        let mut writer = Writer { store, plan, last };
+        // Other replicas of a forced log could elect a rival.
+        restored.retain(|it| !own.contains_key(&it.state.replica) && !plan.catalogue.was_deleted(it.state.log));
+        restored.retain(|_| !mutants::is(Mutant::RecoveryKeepsRival));
+        aside::set_aside(disk, shard, &Vec::from_iter(restored.iter().map(|it| it.state.replica)))?;
+        for it in restored {
+            let delete = WriteOp::Delete { ended: plan.catalogue.applied() };
+            writer.write(it.state.log, it.state.replica, LogIndex::ZERO, vec![delete])?;
+        }
+        Ok(writer)
+    }
+
+    fn change(&mut self, log: LogId, replica: ReplicaId) -> Result<Option<NewState>, StorageError> {
+        let LogPlan { change, remaining, .. } = &self.plan.logs[&log];
         let (index, term, has) = (self.plan.catalogue.applied(), self.plan.term, self.last.get(&replica).copied());
         let begin = |membership: &Membership| {
             let intent = if log == LogId::GROUP_ZERO { LogIndex::ZERO } else { index };
@@ -119,7 +139,7 @@ impl<D: Disk> Writer<'_, D> {
                 Ok(Some(NewState { replica, index, entries: state.clone(), origin }))
             }
             Change::Append { after, membership, markers, end } => {
-                let (changes, alone) = forced::sole_member(replica, membership.clone(), index);
+                let (changes, members) = forced::only_members(remaining.replicas(), membership.clone(), index);
                 let mut frames = self.frames(log, *after, (markers, *end), changes);
                 let (last, mut ops) = (LogIndex(after.index.0 + frames.len() as u64), begin(membership));
                 frames.retain(|frame| Some(frame.index) > has);
@@ -131,7 +151,7 @@ impl<D: Disk> Writer<'_, D> {
                     log,
                     replica,
                     last,
-                    vec![WriteOp::Configuration { index: last, membership: alone.encode() }],
+                    vec![WriteOp::Configuration { index: last, membership: members.encode() }],
                 )?;
                 Ok(None)
             }

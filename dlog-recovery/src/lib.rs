@@ -2,7 +2,7 @@
 //!
 //! A forced recovery has three steps:
 //!
-//! 1. [`survey()`] reads one survivor's directory, and makes a [`Report`].
+//! 1. [`survey()`] reads one survivor's directory, and makes a [`Report`]. It writes nothing.
 //! 2. [`Plan::of`] decides each log's future. It is a pure function of all reports, so survivors agree
 //!    without a network, and a recovery that was interrupted comes to the same plan.
 //! 3. [`apply()`] writes one survivor's part. It may be repeated after a crash.
@@ -21,4 +21,4 @@ pub use apply::{NewState, apply};
 pub use plan::{Action, GAP_DEFAULT, GAP_MAX, LogPlan, Plan, Refusal, recoveries_before};
 pub use report::{Choices, ReplicaReport, Report};
 pub use state::{Entries, StoredState, StoredStates};
-pub use survey::survey;
+pub use survey::{make_durable, survey};

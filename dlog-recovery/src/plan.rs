@@ -1,10 +1,12 @@
 //! [`Plan`]: what becomes of each log, as a pure function of the survivors' reports.
 //!
 //! - A partition is *kept* if a quorum of its replicas has survived. Its own leader removes the rest.
-//! - Otherwise it is *forced*: its best replica keeps all its entries, skips the offsets that lost
-//!   records may have had, and becomes the only member. Without a replica, it begins *empty*.
+//! - Otherwise it is *forced*: its best replica keeps all its entries, and skips the offsets that lost
+//!   records may have had. Only the replicas that equal it stay members, since shorter ones could elect a
+//!   leader without the gap. Without a replica, it begins *empty*.
 //! - Group 0 and the coordinators restart from a snapshot of their best state.
 
+mod candidates;
 mod choosing;
 mod refusal;
 mod transactions;
@@ -13,7 +15,8 @@ pub use refusal::Refusal;
 
 use crate::report::{ReplicaReport, Report};
 use crate::state::Entries;
-use choosing::{Candidates, Chooser};
+use candidates::Candidates;
+use choosing::Chooser;
 use dlog_consensus::Membership;
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::transaction::Marker;
@@ -77,8 +80,8 @@ pub struct LogPlan {
 
 pub(crate) enum Change {
     None,
-    /// The log's one replica gets a gap up to `end`, these markers, and the entries that make it the only
-    /// member.
+    /// The log's replicas get a gap up to `end`, these markers, and the entries that make them the only
+    /// members.
     Append {
         after: LogPoint,
         membership: Membership,

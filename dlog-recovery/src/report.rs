@@ -51,6 +51,8 @@ pub struct ReplicaReport {
     pub(crate) replica: u64,
     /// `None` for a state whose log is lost.
     pub log: Option<u64>,
+    /// Whether an earlier recovery has left it out.
+    pub is_aside: bool,
     /// Why its log can't be used.
     pub damage: Option<String>,
     pub(crate) term: u64,
@@ -111,6 +113,11 @@ impl ReplicaReport {
     pub(crate) fn last_point(&self) -> LogPoint {
         let term = Term(self.term_at(self.last));
         LogPoint { index: LogIndex(self.last), term, next_offset: Offset(self.end), crc: self.crc }
+    }
+
+    /// By the chain of CRCs, equal ends mean equal logs.
+    pub(crate) fn equals(&self, other: &ReplicaReport) -> bool {
+        self.damage.is_none() && self.last_point() == other.last_point()
     }
 
     /// Whether it has all that another replica knows to be committed.

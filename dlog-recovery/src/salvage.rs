@@ -3,13 +3,17 @@
 //! A running replica knows its aborts and its compacted part from its producer table. Here a first pass
 //! over the frames finds them, and notes where each range of offsets is stored.
 
+mod merged;
+
+pub use merged::{Fork, Merged, Source};
+
 use bytes::Bytes;
 use dlog_consensus::LogStart;
 use dlog_core::compaction::entry::Entry;
 use dlog_core::limits::MIB;
 use dlog_core::transaction::Marker;
 use dlog_core::write::LogPoint;
-use dlog_core::{BatchHeader, Frame, FrameKind, LogId, Offset, batch_cut};
+use dlog_core::{BatchHeader, Frame, FrameKind, LogId, Offset, batch_cut, copy};
 use dlog_storage::inspect::{FrameAt, LogEnds};
 use dlog_storage::{Disk, DiskFile};
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,6 +36,8 @@ pub struct Salvage {
     /// For each producer, what holds for its transactional batches below each of these offsets.
     outcomes: BTreeMap<i64, Vec<(Offset, Outcome)>>,
     open: BTreeSet<i64>,
+    /// The offsets that recoveries and copies have skipped, in order.
+    gaps: Vec<Range<Offset>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -62,10 +68,18 @@ pub struct Part {
     pub next: Offset,
 }
 
+impl Part {
+    fn below(mut self, end: Offset) -> Part {
+        self.next = self.next.min(end);
+        self.batches.iter_mut().for_each(|batches| batches.retain(|(header, _)| header.base_offset < end));
+        self
+    }
+}
+
 impl Salvage {
     pub fn new(log: LogId, ends: LogEnds, with_unconfirmed: bool) -> Salvage {
-        let (last, unconfirmed_from, records, chunks, outcomes, open) = Default::default();
-        Salvage { log, ends, with_unconfirmed, last, unconfirmed_from, records, chunks, outcomes, open }
+        let (last, unconfirmed_from, records, chunks, outcomes, open, gaps) = Default::default();
+        Salvage { log, ends, with_unconfirmed, last, unconfirmed_from, records, chunks, outcomes, open, gaps }
     }
 
     /// The records below this offset are known to be committed.
@@ -113,6 +127,10 @@ impl Salvage {
     fn take_batch(&mut self, at: FrameAt<'_>) {
         let frame = at.frame;
         let header = BatchHeader::decode(&frame.payload).expect("the frame is intact");
+        if header.producer_id == copy::CLOSER.0 {
+            let start = self.gaps.pop_if(|gap| gap.end == frame.base_offset).map_or(frame.base_offset, |gap| gap.start);
+            self.gaps.push(start..frame.next_offset());
+        }
         if header.is_control() {
             self.open.remove(&header.producer_id);
             let outcome = if Marker::batch_commits(&frame.payload) { Outcome::Committed } else { Outcome::Aborted };
@@ -154,6 +172,17 @@ impl Salvage {
             Vec::from_iter(wanted.filter(|(_, outcome)| *outcome == Outcome::Committed).map(|(batch, _)| batch))
         });
         Part { batches: batches.and_then(|batches| cut(batches, from)), has_undecided, next: stored.offsets.end }
+    }
+
+    fn gap_at(&self, offset: Offset) -> Option<&Range<Offset>> {
+        self.gaps.get(self.gaps.partition_point(|gap| gap.end <= offset)).filter(|gap| gap.contains(&offset))
+    }
+
+    /// The end of the frame that was appended with this offset, if that is intact.
+    fn point_at(&self, disk: &impl Disk, offset: Offset) -> Option<LogPoint> {
+        let stored = self.records.get(self.records.partition_point(|it| it.offsets.end <= offset))?;
+        let has_offset = |frame: &Frame| (frame.base_offset..frame.next_offset()).contains(&offset);
+        stored.frames(disk, self.log)?.into_iter().find(has_offset).map(|frame| frame.point())
     }
 
     fn batches_in(&self, disk: &impl Disk, stored: &Stored) -> Option<Vec<(Batch, Outcome)>> {

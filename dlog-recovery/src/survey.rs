@@ -10,13 +10,26 @@ use dlog_core::{BatchHeader, Frame, FrameKind, Identity, LogId, LogIndex, ShardI
 use dlog_replication::Catalogue;
 use dlog_replication::bootstrap::group_zero_replica;
 use dlog_storage::directory::boots;
-use dlog_storage::recovery::is_shard_empty;
+use dlog_storage::recovery::{aside, is_shard_empty};
 use dlog_storage::space::space_keeper::open_store;
-use dlog_storage::{Disk, LogReader, ShardIdentity, StorageError, StoreOptions};
+use dlog_storage::{Disk, LogReader, Overlay, ShardIdentity, ShardStore, StorageError, StoreOptions};
 
 /// How many frames before a log's end are searched for markers. Another partition may have received the
 /// batches of the same transaction, and not its marker.
 const MARKER_FRAMES: u64 = 256;
+
+/// Syncs all that a survey finds, so that its report stays true if the power fails.
+///
+/// # Errors
+/// If a shard can't be opened.
+pub fn make_durable<D: Disk>(disk: &D, identity: &Identity, options: StoreOptions) -> Result<(), StorageError> {
+    for shard in (0..identity.shards).map(ShardId) {
+        if !is_shard_empty(disk, shard)? {
+            open_store(disk, ShardIdentity { cluster: identity.cluster, shard }, options)?.0.close(Vec::new())?;
+        }
+    }
+    Ok(())
+}
 
 /// The report of a directory, without the operator's choices. `states` is `None` if the state store
 /// can't be read. A state is then built anew if its log still begins at the first entry.
@@ -48,15 +61,15 @@ pub fn survey<D: Disk>(
             report.is_damaged = true;
             continue;
         }
-        let (store, replicas) = open_store(disk, ShardIdentity { cluster: identity.cluster, shard }, options)?;
-        report.groups.insert(shard.0, store.last_group().0);
+        let (overlay, shard) = (Overlay::new(disk), ShardIdentity { cluster: identity.cluster, shard });
+        let (store, replicas) = open_store(&overlay, shard, options)?;
+        report.groups.insert(shard.shard.0, store.last_group().0);
         for restored in replicas {
-            let (id, mut found) = (restored.state.replica, of_storage(&restored));
-            let reader = store.reader(id).expect("a start opens every log");
-            found.damage = read(&reader, restored, states.remove(&id).unwrap_or_default(), &mut found).err();
-            report.replicas.push(found);
+            let state = states.remove(&restored.state.replica).unwrap_or_default();
+            report.replicas.push(of_replica(&store, restored, state));
         }
         store.close(Vec::new())?;
+        report.replicas.extend(of_aside(&overlay, shard, options)?);
     }
     // In an intact directory, these belong to replicas that were deleted.
     for (replica, StoredState { found, entries }) in states.into_iter().filter(|_| report.is_damaged) {
@@ -71,6 +84,29 @@ pub fn survey<D: Disk>(
         });
     }
     Ok(report)
+}
+
+fn of_replica<D: Disk>(store: &ShardStore<D>, restored: RestoredReplica, state: StoredState) -> ReplicaReport {
+    let mut found = of_storage(&restored);
+    let reader = store.reader(restored.state.replica).expect("a start opens every log");
+    found.damage = read(&reader, restored, state, &mut found).err();
+    found
+}
+
+/// The usable replicas that earlier recoveries have left out.
+fn of_aside<D: Disk>(
+    overlay: &Overlay<D>,
+    shard: ShardIdentity,
+    options: StoreOptions,
+) -> Result<Vec<ReplicaReport>, StorageError> {
+    let back = aside::bring_back(overlay, shard, |_| true)?;
+    if back.is_empty() {
+        return Ok(Vec::new());
+    }
+    let (store, replicas) = open_store(overlay, shard, options)?;
+    let found = replicas.into_iter().filter(|it| back.contains(&it.state.replica));
+    let found = found.map(|it| ReplicaReport { is_aside: true, ..of_replica(&store, it, StoredState::default()) });
+    Ok(found.filter(|it| it.damage.is_none()).collect())
 }
 
 fn of_storage(restored: &RestoredReplica) -> ReplicaReport {

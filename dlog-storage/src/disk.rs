@@ -17,6 +17,7 @@ pub mod bounded_disk;
 #[cfg(test)]
 pub(crate) mod disk_conformance;
 pub mod os_disk;
+pub mod overlay;
 pub mod sim_disk;
 pub mod stall;
 pub(crate) mod whole_file;

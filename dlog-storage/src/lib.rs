@@ -28,6 +28,7 @@ pub use directory::directory_lock::DirectoryLock;
 pub use directory::obelisk::ObeliskSequencer;
 pub use disk::bounded_disk::BoundedDisk;
 pub use disk::os_disk::OsDisk;
+pub use disk::overlay::Overlay;
 pub use disk::sim_disk::{LoseUnsynced, SimDisk, SimDiskOptions};
 pub use disk::stall::{Stall, StallBounds, StallWatch};
 pub use disk::{Disk, DiskFile};

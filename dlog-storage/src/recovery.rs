@@ -50,6 +50,7 @@
 //! checkpoint are written again and synced, a new journal file exists, and a new checkpoint names
 //! that file.
 
+pub mod aside;
 mod files;
 mod net_effect;
 mod replay;
@@ -65,7 +66,6 @@ use bytes::Bytes;
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::write::ReplicaWrite;
 use dlog_core::{ClusterId, LogIndex, ReplicaId, ShardId};
-pub use files::set_replica_aside;
 use net_effect::NetEffects;
 use replay::replay;
 pub(crate) use replay::{LogMaker, Replayed};

@@ -1,5 +1,6 @@
 //! Chooses the replicas with which each log goes on, and the offset at which it does.
 
+use super::candidates::Candidates;
 use super::{Action, Change, GAP_DEFAULT, LogPlan, Refusal, recoveries_before};
 use crate::report::{Choices, ReplicaReport};
 use dlog_consensus::Membership;
@@ -10,42 +11,10 @@ use dlog_groups::committed_offsets;
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::recovery::{Remaining, SKIPPED_IDS};
 use dlog_replication::catalogue::{PartitionInfo, REPLICAS_DEFAULT, TopicInfo};
-use dlog_replication::quorum::majority;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// A log whose end is unknown goes on at this offset times the number of recoveries.
 const UNKNOWN_END: u64 = 1 << 40;
-
-/// The surviving replicas of one log.
-#[derive(Default)]
-pub(super) struct Candidates<'a>(pub(super) Vec<&'a ReplicaReport>);
-
-impl<'a> Candidates<'a> {
-    /// The one that an election would prefer, of those that have all that is known to be committed.
-    pub(super) fn best(&self) -> Option<&'a ReplicaReport> {
-        let usable = self.0.iter().copied().filter(|it| it.is_usable());
-        let furthest = usable.clone().max_by_key(|it| it.commit)?;
-        let whole = usable.filter(|it| it.has_committed_of(furthest));
-        let rank = |it: &&ReplicaReport| (it.term_at(it.last), it.last);
-        if mutants::is(Mutant::RecoveryDropsTail) { whole.min_by_key(rank) } else { whole.max_by_key(rank) }
-    }
-
-    /// The intact replicas that count, if they are a quorum of every membership that one of them may reach.
-    pub(super) fn quorum(&self, counts: impl Fn(ReplicaId) -> bool) -> Option<Vec<ReplicaId>> {
-        let intact = self.0.iter().filter(|it| it.damage.is_none() && counts(it.id()));
-        let ids = BTreeSet::from_iter(intact.clone().map(|it| it.id()));
-        let is_majority =
-            |voters: &BTreeSet<_>| voters.is_empty() || voters.intersection(&ids).count() >= majority(voters.len());
-        let is_quorum = |it: Membership| is_majority(&it.voters) && is_majority(&it.voters_outgoing);
-        (!ids.is_empty() && intact.flat_map(|it| it.memberships()).all(is_quorum)).then(|| ids.into_iter().collect())
-    }
-
-    /// The damage of a replica that has committed entries which the best one lacks.
-    fn damage_in_the_way(&self) -> Option<&'a str> {
-        let (best, mut unusable) = (self.best(), self.0.iter().filter(|it| !it.is_usable()));
-        unusable.find(|it| best.is_none_or(|best| !best.has_committed_of(it)))?.damage.as_deref()
-    }
-}
 
 pub(super) struct Chooser<'a> {
     catalogue: &'a Catalogue,
@@ -128,7 +97,7 @@ impl<'a> Chooser<'a> {
         }
         let (action, remaining, after, membership) = if let Some(best) = found.best() {
             let membership = best.memberships().last().expect("a usable replica has one");
-            (Action::Force, Remaining::Forced(best.id()), best.last_point(), membership)
+            (Action::Force, Remaining::Forced(found.equal_to(best)), best.last_point(), membership)
         } else {
             let (replica, created) = (self.new_replica(), partition.added_at.max(topic.created_at));
             (

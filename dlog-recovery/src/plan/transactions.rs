@@ -31,6 +31,10 @@ pub(super) fn end_all(
         else {
             continue;
         };
+        // The replicas of a forced log are equal, and all get the same markers.
+        if matches!(plan.change, Change::Append { .. }) && plan.remaining.replicas()[0] != replica.id() {
+            continue;
+        }
         // The next leader of a kept log may lack any marker that isn't committed.
         let stays = if matches!(plan.change, Change::None) { replica.commit } else { replica.last };
         let unmarked = replica.transactions.iter().filter(|(_, it)| it.marker.is_none_or(|(index, _)| index > stays));

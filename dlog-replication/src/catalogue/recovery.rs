@@ -31,16 +31,15 @@ pub struct Recovery {
 pub enum Remaining {
     /// They are a quorum, and their leader removes the others.
     Kept(Vec<ReplicaId>),
-    Forced(ReplicaId),
+    /// They have the same entries.
+    Forced(Vec<ReplicaId>),
     New(Vec<ReplicaId>),
 }
 
 impl Remaining {
     pub fn replicas(&self) -> &[ReplicaId] {
-        match self {
-            Remaining::Kept(replicas) | Remaining::New(replicas) => replicas,
-            Remaining::Forced(replica) => std::slice::from_ref(replica),
-        }
+        let (Remaining::Kept(replicas) | Remaining::Forced(replicas) | Remaining::New(replicas)) = self;
+        replicas
     }
 }
 
@@ -103,10 +102,11 @@ impl Recovery {
     fn edit_partition(&self, value: &mut PartitionValue) {
         let remaining = &self.logs[&LogId(value.log)];
         let mut replicas = Vec::from_iter(remaining.replicas().iter().map(|replica| replica.0));
-        if !replicas.contains(&value.preferred) {
-            value.preferred = replicas[0];
-        }
         replicas.sort_unstable();
+        if !replicas.contains(&value.preferred) {
+            // The survivors share the leaderships of the lost nodes.
+            value.preferred = replicas[(value.log % replicas.len() as u64) as usize];
+        }
         match remaining {
             Remaining::Kept(_) => {}
             // By this term a later recovery knows a replica that lacks this one's gap.

@@ -32,7 +32,7 @@ pub struct RecoverArgs {
     accept_loss: bool,
     #[command(flatten)]
     confirm: Confirm,
-    /// Show the plan, without carrying it out
+    /// Show the plan, and write nothing
     #[arg(long)]
     dry_run: bool,
     /// Names of all survivors, the same on each [default: only this node]
@@ -112,7 +112,7 @@ async fn recover(args: &RecoverArgs, directory: &Directory) -> anyhow::Result<Ou
         }
         return Ok(Outcome::Recovered(plan));
     }
-    let mut all = vec![directory.report(choices)?];
+    let mut all = vec![directory.report(choices, args.dry_run)?];
     if let Some(folder) = &args.reports {
         let (others, lacking) = reports::read(folder, &all[0])?;
         if !args.dry_run {

@@ -4,15 +4,15 @@
 mod copying;
 mod remains;
 
-use anyhow::ensure;
+use anyhow::{anyhow, ensure};
 use dlog_core::{TopicName, text};
 use dlog_format::cli::runtime;
 use dlog_format::exit::Exit;
 use dlog_format::show::table;
 use dlog_format::{out, units};
-use dlog_tools::backup::missing::{self, Missing};
+use dlog_tools::backup::missing::{self, Missing, Why};
 use dlog_tools::backup::{BackupArgs, NewBackup, TopicFile, selection};
-use remains::Remains;
+use remains::{EACH_SIDE, Remains};
 use serde_json::{Value, json};
 
 pub fn run(args: BackupArgs) -> anyhow::Result<Exit> {
@@ -30,7 +30,14 @@ fn salvage(args: &BackupArgs) -> anyhow::Result<Exit> {
     for (mut topic, logs) in topics.into_iter().filter(|(topic, _)| chosen.contains(&topic.name)) {
         for (partition, log) in (0..).zip(logs) {
             let file = backup.partition(&TopicName::new(&topic.name)?, partition)?;
-            copying::copy(remains.replicas(log)?, file, &mut topic)?;
+            let (subject, log) = (format!("{}/{partition}", topic.name), remains.merged(log)?);
+            let log = log.map_err(|fork| anyhow!("in {subject}, {fork}; {EACH_SIDE}, into an empty folder"))?;
+            copying::copy(&log, file, &mut topic)?;
+            missing.extend(log.forked_aside.iter().map(|node| Missing {
+                subject: subject.clone(),
+                why: Why::NotHeld,
+                detail: format!("the replica in aside/ of {node} has another history, and is left out"),
+            }));
         }
         missing.extend(backup.finish_topic(topic.clone())?);
         saved.push(topic);
@@ -40,10 +47,7 @@ fn salvage(args: &BackupArgs) -> anyhow::Result<Exit> {
         "next: in a new cluster, {}",
         text::command("dlog cluster restore", &[args.dir.to_string_lossy()], "--keep-offsets")
     );
-    ensure!(
-        !missing.iter().any(Missing::is_failure),
-        "some records may be missing, as the warnings say; all others are saved\n{next}"
-    );
+    ensure!(missing.is_empty(), "some records may be missing, as the warnings say; all others are saved\n{next}");
     out::note(next);
     Ok(Exit::Done)
 }

@@ -132,7 +132,7 @@ impl ReplicaPicture {
         ReplicaPicture { log, state, base_last, base_end, commit, journal: Vec::new(), segment: None, deleted: false }
     }
 
-    fn of_checkpoint(replica: &ReplicaCheckpoint) -> ReplicaPicture {
+    pub(super) fn of_checkpoint(replica: &ReplicaCheckpoint) -> ReplicaPicture {
         let last = replica.log_state.last;
         ReplicaPicture {
             state: replica.log_state.clone(),

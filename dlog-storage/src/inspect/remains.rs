@@ -3,8 +3,9 @@
 use super::folder::{files, scan_folder};
 use super::log::ReplicaPicture;
 use super::{FrameAt, inspect_replica, journal, replica_pictures};
+use crate::recovery::aside::{self, AsideReplica};
 use crate::recovery::{ShardPaths, inspect_shard, list};
-use crate::{Disk, LogIdentity, StorageError};
+use crate::{Disk, LogIdentity, ShardIdentity, StorageError};
 use dlog_core::write::{ReplicaWrite, WriteOp};
 use dlog_core::{ClusterId, Frame, LogId, LogIndex, Offset, ReplicaId, ShardId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,6 +26,8 @@ pub struct ShardRemains<D> {
     /// From the header of a segment.
     pub cluster: ClusterId,
     pub replicas: BTreeSet<(LogId, ReplicaId)>,
+    /// The replicas that recoveries have left out.
+    pub aside: Vec<AsideReplica>,
     /// Whether a checkpoint and the journal after it are intact. Otherwise no log's end is known.
     pub is_whole: bool,
     pictures: BTreeMap<ReplicaId, ReplicaPicture>,
@@ -59,6 +62,7 @@ impl<D: Disk> ShardRemains<D> {
             paths,
             cluster,
             replicas,
+            aside: aside::replicas(disk, ShardIdentity { cluster, shard })?,
             is_whole,
             pictures,
             journaled: BTreeMap::new(),
@@ -88,6 +92,10 @@ impl<D: Disk> ShardRemains<D> {
         }
     }
 
+    pub fn replicas_of(&self, log: LogId) -> impl Iterator<Item = ReplicaId> {
+        self.replicas.range((log, ReplicaId(0))..=(log, ReplicaId(u64::MAX))).map(|(_, replica)| *replica)
+    }
+
     pub fn ends(&self, replica: ReplicaId) -> LogEnds {
         self.pictures.get(&replica).map(ReplicaPicture::ends).unwrap_or_default()
     }
@@ -115,6 +123,25 @@ impl<D: Disk> ShardRemains<D> {
         })?;
         journaled.for_each(|frame| visit(of_journal(frame)));
         Ok(())
+    }
+}
+
+impl AsideReplica {
+    pub fn ends(&self) -> LogEnds {
+        self.checkpoint.as_ref().map(|it| ReplicaPicture::of_checkpoint(it).ends()).unwrap_or_default()
+    }
+
+    /// Shows its intact frames in order.
+    ///
+    /// # Errors
+    /// The disk's errors.
+    pub fn scan<D: Disk>(&self, disk: &D, visit: &mut dyn FnMut(FrameAt<'_>)) -> Result<(), StorageError> {
+        let last = self.checkpoint.as_ref().map_or(LogIndex::MAX, |it| it.log_state.last.index);
+        scan_folder(disk, &self.dir, self.log, Offset::ZERO, &mut |at| {
+            if at.frame.index <= last {
+                visit(at);
+            }
+        })
     }
 }
 

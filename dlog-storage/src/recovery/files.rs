@@ -100,27 +100,9 @@ pub(super) fn quarantine_unknown<D: Disk>(
     Ok(())
 }
 
-/// Moves the files of a replica that is about to be deleted to its shard's quarantine folder.
-///
-/// # Errors
-/// The disk's errors.
-pub fn set_replica_aside<D: Disk>(
-    disk: &D,
-    shard: ShardId,
-    log: dlog_core::LogId,
-    replica: dlog_core::ReplicaId,
-) -> Result<(), StorageError> {
-    let paths = ShardPaths::new("", shard);
-    let dir = paths.replica(log, replica);
-    if !list(disk, &dir)?.is_empty() {
-        move_to_quarantine(disk, &paths, &paths.log(log), &replica.0.to_string(), &format!("{}-{}", log.0, replica.0))?;
-    }
-    disk.create_dir(&dir).map_err(|error| StorageError::io("create", &dir, error))
-}
-
 /// Moves the entry `name` of the folder `dir` durably to the shard's quarantine folder. Its new
 /// name is `as_name` with a number.
-fn move_to_quarantine<D: Disk>(
+pub(super) fn move_to_quarantine<D: Disk>(
     disk: &D,
     paths: &ShardPaths,
     dir: &str,

@@ -1,5 +1,6 @@
 //! The ways back from damage, from a lost majority, and from disks that were rolled back.
 
+mod copies;
 mod damage_table;
 mod file_kinds;
 mod journal_dir;
@@ -37,6 +38,18 @@ pub fn recover(cluster: &Cluster, survivors: &[usize], flags: &str) -> Ran {
 
 fn kill_all(cluster: &mut Cluster) {
     cluster.nodes.iter_mut().filter(|node| node.is_started()).for_each(Node::kill);
+}
+
+/// Kills all nodes before one can notice the end of another, and begin a term.
+fn kill_at_once(cluster: &mut Cluster) {
+    cluster.nodes.iter_mut().filter(|node| node.is_started()).for_each(Node::pause);
+    kill_all(cluster);
+}
+
+/// Saves the directories of these stopped nodes.
+fn rescue(cluster: &Cluster, nodes: &[usize], backup: &Path) -> Ran {
+    let dirs = nodes.iter().flat_map(|node| ["--data-dir".as_ref(), cluster.data_dir(*node)]);
+    Verb::new("", ["cluster", "backup", "-o", "json"]).args([backup]).args(dirs).run()
 }
 
 fn start(cluster: &mut Cluster, nodes: &[usize]) {

@@ -14,6 +14,7 @@ pub mod members;
 pub mod owners;
 pub mod progress;
 pub mod promises;
+pub mod rescue;
 pub mod size;
 pub mod stamps;
 pub mod states;

@@ -13,7 +13,7 @@ use anyhow::{Context, bail, ensure};
 use dlog_core::{LogId, ShardId, text};
 use dlog_format::out;
 use dlog_node::base::clock::wall_clock;
-use dlog_recovery::{Choices, Plan, Report, survey};
+use dlog_recovery::{Choices, Plan, Report, make_durable, survey};
 use dlog_replication::bootstrap::group_zero_replica;
 use dlog_storage::directory::identity::{self, FROZEN_FILE, IDENTITY_FILE};
 use dlog_storage::space::space_keeper::with_room;
@@ -77,11 +77,14 @@ impl Directory {
         matches!(self.stored(FOLDER), Ok(Some(report)) if report.choices.survivors.len() > 1)
     }
 
-    pub fn report(&self, choices: Choices) -> anyhow::Result<Report> {
+    pub fn report(&self, choices: Choices, is_dry_run: bool) -> anyhow::Result<Report> {
         if let Some(known) = self.stored(FOLDER)?.filter(|known| self.is_frozen() && known.choices == choices) {
             return Ok(known);
         }
         let mut report = self.survey()?;
+        if !is_dry_run {
+            make_durable(&self.node.disk, &self.identity, StoreOptions::default())?;
+        }
         (report.choices, report.at_ms) = (choices, wall_clock().0);
         Ok(report)
     }

@@ -1,12 +1,12 @@
 //! [`Remains`]: the shards of some data directories, and the topics that their logs belong to.
 
 use crate::cli::stopped_node::StoppedNode;
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use dlog_core::limits::SHARDS_MAX;
-use dlog_core::{ClusterId, LogId, LogIndex, ReplicaId, ShardId, copy};
+use dlog_core::{ClusterId, LogId, LogIndex, NodeId, ShardId, copy};
 use dlog_format::out;
 use dlog_recovery::recoveries_before;
-use dlog_recovery::salvage::Salvage;
+use dlog_recovery::salvage::{Fork, Merged, Source};
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::{REPLICAS_DEFAULT, TopicInfo};
 use dlog_storage::OsDisk;
@@ -16,23 +16,19 @@ use dlog_tools::backup::TopicFile;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+pub const EACH_SIDE: &str = "save each side by itself";
+
 pub struct Remains {
     pub cluster: ClusterId,
     directories: Vec<Directory>,
 }
 
-pub struct Directory {
+struct Directory {
     /// The node's name, or else the path.
-    pub name: String,
-    pub node: StoppedNode,
+    name: String,
+    id: Option<NodeId>,
+    node: StoppedNode,
     shards: Vec<ShardRemains<OsDisk>>,
-}
-
-/// One replica after the first pass over its frames.
-pub struct Replica<'a> {
-    pub directory: &'a Directory,
-    pub salvage: Salvage,
-    pub has_known_end: bool,
 }
 
 impl Remains {
@@ -54,6 +50,7 @@ impl Remains {
                 path.display()
             );
             directories.push(Directory {
+                id: identity.as_ref().map(|it| it.node),
                 name: identity.map_or_else(|| path.display().to_string(), |it| it.name),
                 node,
                 shards,
@@ -67,37 +64,42 @@ impl Remains {
         Ok(Remains { cluster, directories })
     }
 
-    fn holders(&self, log: LogId) -> impl Iterator<Item = (&Directory, &ShardRemains<OsDisk>, ReplicaId)> {
-        let shards =
-            self.directories.iter().flat_map(|directory| directory.shards.iter().map(move |shard| (directory, shard)));
-        shards.flat_map(move |(directory, shard)| {
-            shard
-                .replicas
-                .range((log, ReplicaId(0))..=(log, ReplicaId(u64::MAX)))
-                .map(move |(_, replica)| (directory, shard, *replica))
-        })
+    fn shards(&self) -> impl Iterator<Item = (&Directory, &ShardRemains<OsDisk>)> {
+        self.directories.iter().flat_map(|directory| directory.shards.iter().map(move |shard| (directory, shard)))
     }
 
-    pub fn replicas(&self, log: LogId) -> anyhow::Result<Vec<Replica<'_>>> {
+    /// All that the directories have of a log.
+    pub fn merged(&self, log: LogId) -> anyhow::Result<Result<Merged<OsDisk>, Fork>> {
         let mut all = Vec::new();
-        for (directory, shard, replica) in self.holders(log) {
-            let mut salvage = Salvage::new(log, shard.ends(replica), true);
-            shard.scan(log, replica, &mut |at| salvage.take(at))?;
-            all.push(Replica { directory, salvage, has_known_end: shard.is_whole });
+        for (directory, shard) in self.shards() {
+            all.extend(Source::all_in((&directory.name, &directory.node.disk, shard), log, true)?);
         }
-        Ok(all)
+        Ok(Merged::of(all))
+    }
+
+    /// The newest stored catalogue. Fails for survivors that were recovered apart.
+    fn stored_catalogue(&self) -> anyhow::Result<Catalogue> {
+        let all = Vec::from_iter(self.directories.iter().filter_map(|it| Some((it, it.node.catalogue()?))));
+        let has_removed = |catalogue: &Catalogue, it: &Directory| {
+            recoveries_before(catalogue.applied()) > 0 && it.id.is_some_and(|id| catalogue.was_removed(id))
+        };
+        for (at, (one, own)) in all.iter().enumerate() {
+            if let Some((other, _)) =
+                all[..at].iter().find(|(other, its)| has_removed(own, other) && has_removed(its, one))
+            {
+                bail!("{} and {} were recovered apart, so their histories differ; {EACH_SIDE}", other.name, one.name);
+            }
+        }
+        Ok(all.into_iter().map(|(_, catalogue)| catalogue).max_by_key(Catalogue::applied).unwrap_or_default())
     }
 
     /// The newest stored catalogue, with the later commands of one of the logs.
     fn catalogue(&self) -> anyhow::Result<Catalogue> {
-        let stored = self
-            .directories
-            .iter()
-            .filter_map(|it| it.node.catalogue())
-            .max_by_key(Catalogue::applied)
-            .unwrap_or_default();
+        let stored = self.stored_catalogue()?;
         let (mut tails, mut recoveries) = (Vec::new(), BTreeSet::new());
-        for (_, shard, replica) in self.holders(LogId::GROUP_ZERO) {
+        let holders =
+            self.shards().flat_map(|(_, shard)| shard.replicas_of(LogId::GROUP_ZERO).map(move |it| (shard, it)));
+        for (shard, replica) in holders {
             let mut frames = Vec::new();
             shard.scan(LogId::GROUP_ZERO, replica, &mut |at| {
                 recoveries.insert(recoveries_before(at.frame.index));
@@ -111,7 +113,7 @@ impl Remains {
         // The gap of a recovered log would hide the records that only the others have.
         ensure!(
             recoveries.len() <= 1 || self.directories.len() == 1,
-            "only some of the directories were recovered, so their histories differ; save each side by itself"
+            "only some of the directories were recovered, so their histories differ; {EACH_SIDE}"
         );
         let (mut catalogue, tail) =
             (stored, tails.into_iter().max_by_key(|it| it.last().map(|last| (last.term, last.index))));
@@ -141,8 +143,9 @@ impl Remains {
             (topic, catalogue.partitions_of(info.topic).map(|partition| partition.log).collect())
         };
         let mut topics = Vec::from_iter(catalogue.topics().filter(|info| !info.name.is_reserved()).map(named));
-        let logs =
-            self.directories.iter().flat_map(|it| &it.shards).flat_map(|shard| &shard.replicas).map(|(log, _)| *log);
+        let logs = self.shards().flat_map(|(_, shard)| {
+            shard.replicas.iter().map(|(log, _)| *log).chain(shard.aside.iter().map(|it| it.log))
+        });
         let is_unknown = |log: &LogId| {
             !log.has_state() && catalogue.partition_of_log(*log).is_none() && !catalogue.was_deleted(*log)
         };

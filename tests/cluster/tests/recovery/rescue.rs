@@ -117,10 +117,9 @@ fn unconfirmed_records_are_saved_on_request_and_aborted_ones_never() {
             cluster.nodes[leader].start();
         }
         let dir = turn.dir().join(number.to_string());
-        assert_eq!(
-            back_up(&cluster, &dir, source).expect_code(0).json()["may_be_missing"][0]["why"],
-            "open_transaction"
-        );
+        // A stopped node is the last resort, so there every doubt is a failure.
+        let saved = back_up(&cluster, &dir, source).expect_code((number == 0).into());
+        assert_eq!(saved.json()["may_be_missing"][0]["why"], "open_transaction");
         let second = restored(&dir);
         assert_eq!(values(&second, "t"), ["committed", "last"]);
         assert_eq!(values(&second, "table"), ["new", "last-value"]);

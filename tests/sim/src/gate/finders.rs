@@ -5,6 +5,7 @@ use crate::report::{Failure, Kind};
 /// A part of a failure's text, and whose it is. The first that fits counts.
 const FINDERS: &[(&str, &str)] = &[
     ("scenario ", "its checks"),
+    ("the rescue ", "recovery: the rescue"),
     ("the job ", "jobs"),
     ("Operation {", "linearizability"),
     ("an index had", "key index"),

@@ -4,6 +4,7 @@
 use super::World;
 use crate::checkers::LogChecks;
 use crate::checkers::log_matching::CommittedLog;
+use crate::checkers::rescue::Rescue;
 use crate::clients::operators::Purpose;
 use crate::harness::SHARD;
 use crate::node::{Lost, Node, directory_of, id_of, name_of};
@@ -16,7 +17,8 @@ use dlog_replication::command::AdmitNode;
 use dlog_replication::planner::{Seen, next_steps};
 use dlog_replication::{CommandBody, SetMetadataVoters};
 use dlog_storage::directory::identity;
-use dlog_storage::{LoseUnsynced, ShardStore, StorageError};
+use dlog_storage::recovery::aside;
+use dlog_storage::{LoseUnsynced, ShardStore, SimDisk, StorageError};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
@@ -39,12 +41,15 @@ impl World {
     }
 
     pub(super) fn recover(&mut self) -> Result<(), Failure> {
-        let survivors = self.lose_some();
+        // Such a recovery forces every log, so that several replicas of one often stay.
+        let is_rolled_back = self.fault_random.u8(0..3) == 0;
+        let survivors = self.lose_some(is_rolled_back);
         let reports = survivors.iter().map(|(node, identity)| self.survey(*node, identity));
         let mut reports = reports.collect::<Result<Vec<_>, _>>().map_err(failed)?;
         let mut choices = Choices {
             survivors: survivors.keys().copied().map(name_of).collect(),
             gap: GAP_DEFAULT,
+            is_rolled_back,
             ..Choices::default()
         };
         let plan = loop {
@@ -62,19 +67,25 @@ impl World {
             }
         };
         self.note(format_args!("nodes {:?} are recovered, discarding {:?}", survivors.keys(), choices.discarded));
-        let mut usable = Vec::new();
+        let (mut usable, nodes) = (Vec::new(), Vec::from_iter(survivors.keys().copied()));
+        let rescue = Rescue::before(self.copies_of(&nodes), &plan).map_err(failed)?;
         for ((node, identity), report) in survivors.iter().zip(&reports) {
             let is_usable = |it: &RestoredReplica| {
                 report.replicas.iter().any(|one| one.id() == it.state.replica && one.damage.is_none())
             };
-            usable.extend(self.replicas_on_disk(*node)?.into_iter().filter(is_usable));
+            usable.extend(self.replicas_with_aside(*node)?.into_iter().filter(is_usable));
             self.apply_plan(*node, identity, &plan)?;
         }
+        rescue.check(self.copies_of(&nodes), &mut self.fault_random)?;
         self.begin_again(&plan, &usable)
     }
 
+    fn copies_of(&self, nodes: &[usize]) -> Vec<SimDisk> {
+        nodes.iter().map(|node| self.nodes[*node].disk.copy(0)).collect()
+    }
+
     /// Ends all processes, and draws the survivors.
-    fn lose_some(&mut self) -> BTreeMap<usize, Identity> {
+    fn lose_some(&mut self, may_keep_all: bool) -> BTreeMap<usize, Identity> {
         let mut all = Vec::new();
         for node in Vec::from_iter((0..self.nodes.len()).filter(|node| !self.is_lost(*node))) {
             let lose = if self.fault_random.bool() { self.draw_loss() } else { LoseUnsynced::Nothing };
@@ -82,7 +93,7 @@ impl World {
             self.make_room(node);
             all.extend(identity::load(&self.nodes[node].disk, "").ok().flatten().map(|identity| (node, identity)));
         }
-        let count = self.fault_random.usize(1..all.len().max(2));
+        let count = self.fault_random.usize(1..(all.len() + usize::from(may_keep_all)).max(2));
         self.fault_random.choose_multiple(all, count).into_iter().collect()
     }
 
@@ -93,11 +104,20 @@ impl World {
             states.insert(replica, StoredState::read(&one.states.of(replica))?);
         }
         let is_readable = self.fault_random.u8(0..8) > 0;
+        dlog_recovery::make_durable(&one.disk, identity, self.options.store)?;
         dlog_recovery::survey(&one.disk, identity, self.options.store, Some(states).filter(|_| is_readable))
     }
 
     fn replicas_on_disk(&self, node: usize) -> Result<Vec<RestoredReplica>, Failure> {
         Ok(ShardStore::open(self.nodes[node].disk.copy(0), "", SHARD, self.options.store).map_err(failed)?.1)
+    }
+
+    fn replicas_with_aside(&self, node: usize) -> Result<Vec<RestoredReplica>, Failure> {
+        let disk = self.nodes[node].disk.copy(0);
+        let open = || ShardStore::open(disk.clone(), "", SHARD, self.options.store).map_err(failed);
+        open()?.0.close(Vec::new()).map_err(failed)?;
+        aside::bring_back(&disk, SHARD, |_| true).map_err(failed)?;
+        Ok(open()?.1)
     }
 
     /// Power goes in the middle of the first attempts, and after the last.
