@@ -3,7 +3,7 @@
 use prost::Message;
 use std::path::PathBuf;
 
-const FILES: [&str; 15] = [
+const FILES: [&str; 16] = [
     "dlog/v1/common.proto",
     "dlog/v1/log.proto",
     "dlog/v1/admin.proto",
@@ -19,6 +19,7 @@ const FILES: [&str; 15] = [
     "dlog/v1/jobs.proto",
     "dlog/v1/security.proto",
     "dlog/v1/peer.proto",
+    "dlog/v1/recoveries.proto",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -30,6 +31,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     // in a stable order. `boxed`: nearly all messages come without a snapshot, and thousands a
     // second are moved about.
     let config = tonic_prost_build::configure().bytes(".").btree_map(".").boxed(".dlog.v1.RaftMessage.snapshot");
+    let config = config.message_attribute(".dlog.v1.NodeHistory", "#[non_exhaustive]");
     config.skip_debug([".dlog.v1.NewPassword"]).codec_path("crate::codec::Codec").compile_fds(descriptors)?;
     Ok(())
 }

@@ -18,6 +18,7 @@ pub mod lag;
 pub mod leaders;
 pub mod leadership;
 pub mod links;
+pub mod lost_nodes;
 pub mod planner;
 pub mod queues;
 pub mod reach;

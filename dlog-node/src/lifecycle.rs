@@ -17,8 +17,8 @@ use crate::cluster::cleaner::CleanerThread;
 use crate::cluster::readiness::{Readiness, Running};
 use crate::cluster::reconciler::Reconciler;
 use crate::cluster::{
-    ages, auth_rules, clocks, compare, confirmations, indexing, joining, lag, leaders, leadership, links, planner,
-    registration, removed_files, sampling, tier_watch, tiering, timers, tokens, transactions, upgrade, voters,
+    ages, auth_rules, clocks, compare, confirmations, indexing, joining, lag, leaders, leadership, links, lost_nodes,
+    planner, registration, removed_files, sampling, tier_watch, tiering, timers, tokens, transactions, upgrade, voters,
 };
 use crate::peer::address_book::AddressBook;
 use crate::peer::arrivals::Arrivals;
@@ -150,6 +150,7 @@ impl Starting {
             producer_ids: Arc::default(),
             tables: Arc::default(),
             oversized: Arc::default(),
+            lost_nodes: Arc::default(),
             rack_read_at: Arc::default(),
             ids: Arc::new(Ids::new(identity.node, disk.clone(), clock)),
             groups: Arc::new(Groups::new(coordinators)),
@@ -288,7 +289,7 @@ async fn start_engine(
 }
 
 /// Starts the background tasks for leaders, voters, replicas, the clock and the log.
-fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 20] {
+fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 21] {
     [
         tokio::spawn(auth_rules::follow_catalogue(Arc::clone(context))),
         tokio::spawn(Arc::clone(&context.auth).follow_provider()),
@@ -302,6 +303,7 @@ fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 20] {
         tokio::spawn(clocks::compare(Arc::clone(context))),
         tokio::spawn(ages::keep_asking(Arc::clone(context))),
         tokio::spawn(links::keep_probing(Arc::clone(context))),
+        tokio::spawn(lost_nodes::keep_probing(Arc::clone(context))),
         tokio::spawn(lag::keep_measuring(Arc::clone(context))),
         tokio::spawn(sampling::keep(Arc::clone(context))),
         tokio::spawn(courier::run(Arc::clone(context))),

@@ -5,6 +5,7 @@ pub mod context;
 pub mod group_zero;
 pub mod groups;
 pub mod ids;
+pub mod lost_nodes;
 pub mod machine;
 pub mod oversized;
 pub mod producer_ids;

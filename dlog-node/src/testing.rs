@@ -227,6 +227,7 @@ impl PlayedNode {
             producer_ids: Arc::default(),
             tables: Arc::default(),
             oversized: Arc::default(),
+            lost_nodes: Arc::default(),
             rack_read_at: Arc::default(),
             ids: Arc::new(Ids::new(NodeId(1), OsDisk::new(dir).expect("a folder"), Clock::start())),
             memory: Arc::new(Memory::new(1)),

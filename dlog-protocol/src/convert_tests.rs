@@ -128,9 +128,9 @@ fn acks_have_names_and_numbers() {
 fn the_descriptor_has_every_service() {
     let set = prost_types::FileDescriptorSet::decode(crate::FILE_DESCRIPTOR_SET).expect("own bytes");
     let names: Vec<&str> = set.file.iter().flat_map(|file| &file.service).map(|service| service.name()).collect();
-    assert_eq!(names.len(), 16);
+    assert_eq!(names.len(), 17);
     for name in
-        "Log Admin Cluster Groups Members Transactions Ids Kv Copies Defaults Queues Jobs Security Peer QueuePeer"
+        "Log Admin Cluster Groups Members Transactions Ids Kv Copies Defaults Queues Jobs Security Peer QueuePeer RecoveryPeer"
             .split(' ')
     {
         assert!(names.contains(&name), "{name} is missing");

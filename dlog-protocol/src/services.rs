@@ -45,4 +45,5 @@ bounded! {
     queue_peer_client, queue_peer_server: queue_peer_client::QueuePeerClient, queue_peer_server::QueuePeerServer, QueuePeer;
     security_client, security_server: security_client::SecurityClient, security_server::SecurityServer, Security;
     peer_client, peer_server: peer_client::PeerClient, peer_server::PeerServer, Peer;
+    recovery_peer_client, recovery_peer_server: recovery_peer_client::RecoveryPeerClient, recovery_peer_server::RecoveryPeerServer, RecoveryPeer;
 }

@@ -175,6 +175,10 @@ impl PeerApi {
         Ok(crate::cluster::links::echo(self.context(&request.cluster_id)?, request))
     }
 
+    pub fn probe_history(&self, request: &v1::NodeHistory) -> Result<v1::NodeHistory, ErrorDetail> {
+        Ok(crate::cluster::lost_nodes::answer(self.context(&request.cluster_id)?, request))
+    }
+
     pub async fn check_transaction(
         &self,
         request: v1::CheckTransactionRequest,

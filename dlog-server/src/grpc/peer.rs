@@ -1,4 +1,4 @@
-//! The service `dlog.v1.Peer`, which other nodes call.
+//! The services `Peer` and `RecoveryPeer`, which other nodes call.
 
 use dlog_core::error::ErrorDetail;
 use dlog_net::incoming::ConnectionInfo;
@@ -7,6 +7,7 @@ use dlog_node::auth::Transport;
 use dlog_protocol::status::to_status;
 use dlog_protocol::v1;
 use dlog_protocol::v1::peer_server::Peer;
+use dlog_protocol::v1::recovery_peer_server::RecoveryPeer;
 use tonic::{Request, Response, Status};
 
 #[derive(Clone)]
@@ -93,5 +94,12 @@ impl Peer for PeerService {
         request: Request<v1::NodeReportRequest>,
     ) -> Result<Response<v1::NodeReportResponse>, Status> {
         respond(self.0.node_report(request.get_ref()).await)
+    }
+}
+
+#[tonic::async_trait]
+impl RecoveryPeer for PeerService {
+    async fn probe(&self, request: Request<v1::NodeHistory>) -> Result<Response<v1::NodeHistory>, Status> {
+        respond(self.0.probe_history(request.get_ref()))
     }
 }

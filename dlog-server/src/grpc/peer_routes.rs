@@ -14,7 +14,8 @@ use dlog_node::auth::Caller;
 use dlog_protocol::services;
 use dlog_protocol::v1::peer_server::PeerServer;
 use dlog_protocol::v1::{
-    groups_server, jobs_server, members_server, queue_peer_server, queues_server, transactions_server,
+    groups_server, jobs_server, members_server, queue_peer_server, queues_server, recovery_peer_server,
+    transactions_server,
 };
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -54,6 +55,9 @@ impl PeerRoutes {
             }
             queue_peer_server::SERVICE_NAME => {
                 self.api.queues().map(|queues| services::queue_peer_server(QueuesService(queues)).call(request))
+            }
+            recovery_peer_server::SERVICE_NAME => {
+                return services::recovery_peer_server(PeerService(self.api.clone())).call(request);
             }
             _ => return self.peer.call(request),
         };
