@@ -12,6 +12,7 @@ use crate::stream_permits::StreamPermit;
 use crate::turns::Turns;
 use bytes::Bytes;
 use dlog_core::batch::{BatchLimits, validate};
+use dlog_core::recovery_gaps::{self, RecoveryGaps};
 use dlog_core::{BatchHeader, ErrorCode, ErrorDetail, NodeId, Offset, PartitionIndex, Stage, TopicId, TopicName};
 use dlog_protocol::{TopicRef, services, status, v1};
 use std::time::Duration;
@@ -48,6 +49,8 @@ pub struct BatchStream {
     id: TopicId,
     /// What the next replica is asked for. Its `from` is the first offset that hasn't been read.
     pub request: v1::ConsumeRequest,
+    /// What forced recoveries have skipped, as of the last call.
+    pub gaps: RecoveryGaps,
     /// The only node to read from.
     pub(crate) node: Option<NodeInfo>,
     pub(crate) rack: Option<String>,
@@ -81,6 +84,7 @@ impl BatchStream {
             name,
             id,
             request,
+            gaps: RecoveryGaps::default(),
             node: None,
             rack: None,
             timeout,
@@ -122,6 +126,21 @@ impl BatchStream {
     /// `offset_out_of_range`, `unknown_topic`, and whatever outlasts the timeout.
     pub async fn next(&mut self) -> Result<Option<CheckedBatches>, Error> {
         if self.is_at_end() { Ok(None) } else { self.ask().await }
+    }
+
+    /// Asks a replica only for the gaps of recoveries, if one can end in the stream's range.
+    ///
+    /// # Errors
+    /// As [`BatchStream::next`].
+    pub async fn find_gaps(mut self) -> Result<RecoveryGaps, Error> {
+        let offsets = self.request.from..self.request.until.unwrap_or(u64::MAX);
+        self.seek(offsets.end, Some(offsets.end));
+        while RecoveryGaps::may_end_in(&offsets)
+            && let Err(error) = self.call().await
+        {
+            self.recover(error).await?;
+        }
+        Ok(self.gaps)
     }
 
     /// As [`BatchStream::next`], but a replica is asked at the end too, and may refuse.
@@ -248,8 +267,14 @@ impl BatchStream {
         let (request, within) = (self.client.request(self.request.clone()), self.within(OPENING));
         let connection = connections.get_for(&node.address, &permit, Deadline::after(within)).await?;
         let mut log = services::log_client(connection.channel.clone());
-        let call = async move { Ok(log.consume(request).await?.map(|answers| (answers, permit))) };
-        let (answers, permit) = self.client.call_on(&connection, &node.address, within, call).await?;
+        let call = async move {
+            let response = log.consume(request).await?;
+            let gaps = response.metadata().get(recovery_gaps::HEADER).and_then(|text| text.to_str().ok());
+            let gaps = gaps.map(RecoveryGaps::parse).unwrap_or_default();
+            Ok(response.map(|answers| (answers, permit, gaps)))
+        };
+        let (answers, permit, gaps) = self.client.call_on(&connection, &node.address, within, call).await?;
+        self.gaps = gaps;
         Ok((node, answers, permit))
     }
 

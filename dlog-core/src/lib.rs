@@ -39,6 +39,7 @@ pub mod offset;
 pub mod partitioner;
 pub mod queue;
 pub mod record;
+pub mod recovery_gaps;
 mod size_class;
 mod snappy;
 pub mod table;

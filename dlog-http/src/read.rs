@@ -9,6 +9,7 @@ use super::span::{BOOKMARK_PARTITIONS_MAX, Span};
 use super::{accept, follow, search};
 use dlog_client::{ConsumerOptions, Filter, Selection};
 use dlog_core::error::ErrorCode;
+use dlog_core::recovery_gaps::{RecoveryGaps, lost_text};
 use dlog_format::records::doubts;
 use dlog_format::records::format::RecordJson;
 use dlog_format::records::range::{From, To};
@@ -44,7 +45,8 @@ pub struct PageJson<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(inline, nullable = false)]
     searched: Option<SearchedJson>,
-    /// If a search has found nothing: why a condition may not match what was meant
+    /// If a search has found nothing: why a condition may not match what was meant. Also if `from` is after
+    /// records that a forced recovery has lost
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
 }
@@ -97,7 +99,12 @@ pub async fn records(mut call: Call) -> HttpResult {
         warnings.extend(doubts::of_values(&call.caller.client, filter, reading).await);
     }
     let end_of = |ranges| source.bookmark(&call, ranges, |range| range.end);
-    let remaining = left(&rest);
+    let mut remaining = left(&rest);
+    for (partition, range) in all.iter().filter(|(_, range)| RecoveryGaps::may_end_in(range)) {
+        let gaps = call.admin().recovery_gaps(call.name(), *partition, range.clone()).await?;
+        warnings.extend(gaps.lost_before(range.start).map(|lost| lost_text(call.name(), *partition, &lost)));
+        remaining -= rest.get(partition).map_or(0, |rest| gaps.count_in(rest.clone()));
+    }
     let frame = json_line(&PageJson {
         records: Vec::new(),
         next: if options.newest_first { end_of(&rest) } else { source.bookmark(&call, &rest, |range| range.start) },

@@ -3,6 +3,8 @@
 
 use super::configs::{self, Config, Source};
 use super::{Broker, errors, group_configs, metadata};
+use dlog_core::PartitionIndex;
+use dlog_core::recovery_gaps::CONFIG_PREFIX;
 use dlog_node::auth::{Operation, Permission};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
@@ -11,6 +13,7 @@ use kafka_protocol::messages::describe_configs_response::{
 };
 use kafka_protocol::messages::{ApiKey, DescribeConfigsRequest, DescribeConfigsResponse};
 use kafka_protocol::protocol::StrBytes;
+use std::collections::BTreeSet;
 
 /// From this version on, the answer has the type and the documentation of each setting.
 const KINDS_SINCE: i16 = 3;
@@ -21,6 +24,7 @@ pub async fn answer(broker: &Broker, request: DescribeConfigsRequest, version: i
     let mut results = Vec::with_capacity(request.resources.len());
     for resource in request.resources {
         let described = describe(broker, &resource).await;
+        let gaps = gaps_of_recoveries(broker, &resource);
         let result = DescribeConfigsResult::default().with_resource_type(resource.resource_type);
         let result = result.with_resource_name(resource.resource_name);
         results.push(match described {
@@ -33,7 +37,9 @@ pub async fn answer(broker: &Broker, request: DescribeConfigsRequest, version: i
                     documentation: config.documentation.filter(|_| request.include_documentation),
                     ..config
                 });
-                result.with_configs(selected.map(|config| message(config, request.include_synonyms, version)).collect())
+                result.with_configs(
+                    selected.map(|config| message(config, request.include_synonyms, version)).chain(gaps).collect(),
+                )
             }
             Err((error, text)) => {
                 broker.count_error(ApiKey::DescribeConfigs, error.code());
@@ -81,6 +87,22 @@ async fn describe(
         }
         _ => Err((ResponseError::InvalidRequest, "only topics, groups and nodes have settings")),
     }
+}
+
+/// The gaps of the partitions that a mirror asks for. Kafka's protocol has no other place for them.
+fn gaps_of_recoveries(broker: &Broker, resource: &DescribeConfigsResource) -> Vec<DescribeConfigsResourceResult> {
+    let catalogue = broker.context().catalogue();
+    let topic = catalogue.topic_by_name(&resource.resource_name).filter(|_| resource.resource_type == configs::TOPIC);
+    let keys = resource.configuration_keys.iter().flatten();
+    let asked = BTreeSet::from_iter(keys.filter_map(|key| key.strip_prefix(CONFIG_PREFIX)?.parse::<u32>().ok()));
+    let config = |index| {
+        let gaps = &catalogue.partition(topic?.topic, PartitionIndex(index))?.gaps;
+        let config = DescribeConfigsResourceResult::default()
+            .with_name(StrBytes::from_string(format!("{CONFIG_PREFIX}{index}")))
+            .with_value(Some(StrBytes::from_string(gaps.to_string())));
+        Some(config.with_read_only(true).with_config_source(Source::Node as i8))
+    };
+    asked.into_iter().filter_map(config).collect()
 }
 
 fn message(config: Config, with_synonyms: bool, version: i16) -> DescribeConfigsResourceResult {

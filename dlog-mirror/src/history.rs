@@ -3,9 +3,11 @@
 
 use super::Mirror;
 use super::reader::{Digest, Reader, digests};
+use super::verdict::offsets;
 use anyhow::Context;
 use dlog_client::{BatchStream, CopyTarget, OffsetsQuery};
 use dlog_core::SizeClass;
+use dlog_core::recovery_gaps::{CONFIG_PREFIX, RecoveryGaps};
 use std::ops::Range;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -33,6 +35,26 @@ impl Mirror {
         let mut stream = BatchStream::new(&self.client, topic, target.topic_id, target.partition, self.timeout);
         stream.seek(offsets.start, Some(offsets.end));
         Ok(stream.patient(self.timeout))
+    }
+
+    /// Fails if the source is dlog, and has lost the copy's last offsets in a forced recovery. `lacking`
+    /// has the offsets from the copy's end to the source's.
+    pub(super) async fn check_recoveries(
+        &self,
+        target: &CopyTarget,
+        lacking: Range<u64>,
+        since: Instant,
+    ) -> anyhow::Result<()> {
+        if lacking.start == 0 || !RecoveryGaps::may_end_in(&lacking) {
+            return Ok(());
+        }
+        let (metadata, key) = (self.source.metadata(since).await?, format!("{CONFIG_PREFIX}{}", target.partition));
+        let mut found = self.source.settings(&metadata, &[&target.topic], &[&key]).await?;
+        let found = found.remove(&target.topic).context("the source hasn't told the topic's settings")??;
+        match found.first().and_then(|gaps| RecoveryGaps::parse(&gaps.value).lost_before(lacking.start)) {
+            Some(lost) => Err(Diverged(format!("the source has lost {} in a forced recovery", offsets(&lost))).into()),
+            None => Ok(()),
+        }
     }
 
     /// Whether the source compacts a topic. The copy's own setting may come from `--config`.

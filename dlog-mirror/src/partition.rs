@@ -241,6 +241,7 @@ impl Partition {
             self.retries.reset();
             bail!(why);
         }
+        mirror.check_recoveries(target, tail.end..source.last_stable, self.since).await?;
         reader.skips_unfit = true;
         if let Some(offset) = tail.compare(&mut reader).await?
             && !self.rules.compacts

@@ -29,8 +29,7 @@ use dlog_replication::catalogue::{AuditEntry, NodeInfo};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-/// The least gap. A forced log also goes on at a multiple of it, so that the gap is easy to recognize.
-pub const GAP_DEFAULT: u64 = 1_000_000_000;
+pub const GAP_DEFAULT: u64 = dlog_core::recovery_gaps::GAP_MIN;
 /// The greatest gap, well below the offsets at which a log with an unknown end goes on.
 pub const GAP_MAX: u64 = 100 * GAP_DEFAULT;
 /// Intents, size bounds and tombstones hold indexes of group 0, so lost ones must not come again.
@@ -101,6 +100,12 @@ impl LogPlan {
         let Change::Append { after, end, .. } = self.change else { return None };
         (after.next_offset < end).then_some(after.next_offset..end)
     }
+
+    /// The gap without the markers at its end.
+    fn unused_offsets(&self) -> Option<Range<u64>> {
+        let Change::Append { markers, .. } = &self.change else { return None };
+        self.gap().map(|gap| gap.start.0..gap.end.0.saturating_sub(markers.len() as u64))
+    }
 }
 
 impl Plan {
@@ -140,6 +145,7 @@ impl Plan {
             survivors,
             removed_through: if knows_all_nodes { NodeId(0) } else { last_possible_node(&before, &reports) },
             logs: logs.iter().map(|(log, plan)| (*log, plan.remaining.clone())).collect(),
+            gaps: logs.iter().filter_map(|(log, plan)| Some((*log, plan.unused_offsets()?))).collect(),
             audit: audit_entry(&reports, &lost, at_ms),
         };
         let catalogue = before.recovered(&recovery).map_err(Refusal::Inconsistent)?;

@@ -62,6 +62,7 @@
 //! Level 8 allows:
 //! - how long groups and producers are remembered: [`Expirations`](crate::settings::expirations::Expirations)
 //! - the ends of long locks, in the states of coordinators
+//! - the gaps of forced recoveries: [`PartitionInfo::gaps`](crate::catalogue::PartitionInfo)
 
 use crate::command::CommandBody;
 use crate::settings::level_of;
@@ -136,6 +137,8 @@ pub const LEVEL_OF_NOTED_CHANGES: u32 = 7;
 pub const LEVEL_OF_EXPIRATIONS: u32 = 8;
 /// The level from which queues store when long locks end. An older coordinator would store no renewal.
 pub const LEVEL_OF_LOCK_ENDS: u32 = 8;
+/// The level from which the catalogue has the gaps of forced recoveries.
+pub const LEVEL_OF_RECOVERY_GAPS: u32 = 8;
 
 impl CommandBody {
     /// The level that the catalogue must have before such a command may be proposed.

@@ -7,6 +7,7 @@ use crate::error::Error;
 use bytes::Bytes;
 use dlog_core::batch::BatchHeader;
 use dlog_core::filter::Selection;
+use dlog_core::recovery_gaps::RecoveryGaps;
 use dlog_core::{ErrorCode, Offset, PartitionIndex, TimestampMs, batch_cut};
 use dlog_protocol::{TopicRef, services, v1};
 use std::ops::Range;
@@ -105,6 +106,16 @@ impl Admin {
             batches.splice(..1, cut.into_iter().map(|(_, batch)| batch));
         }
         Ok(batches)
+    }
+
+    /// The gaps of forced recoveries, if one can end in this range. This is for dlog's own gateway.
+    #[doc(hidden)]
+    pub async fn recovery_gaps(&self, name: &str, partition: u32, offsets: Range<u64>) -> Result<RecoveryGaps, Error> {
+        let client = &self.client;
+        let topic = client.topic(&topic_name(name)?, false, client.deadline()).await?;
+        let mut stream = BatchStream::new(client, topic.name.clone(), topic.id, partition, client.timeout());
+        stream.seek(offsets.start, Some(offsets.end));
+        stream.find_gaps().await
     }
 
     /// As [`Admin::read_batches`], but the first batch is not cut at the log start, and the node

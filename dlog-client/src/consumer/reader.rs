@@ -13,6 +13,7 @@ use crate::offsets::{Marks, OffsetsQuery};
 use bytes::Bytes;
 use dlog_core::batch::{OffsetRecord, Undecodable};
 use dlog_core::limits::{CONSUME_ANSWER_BYTES_MAX, MIB};
+use dlog_core::recovery_gaps::lost_text;
 use dlog_core::{BatchHeader, ErrorCode, Header, Offset, PartitionIndex, Record};
 use std::collections::VecDeque;
 use std::pin::pin;
@@ -152,6 +153,7 @@ impl Reader {
                 // A record that is missing may have been replaced by one after the end.
                 self.position.until = self.position.until.max(Some(Offset(answer.marks.compacted_to)));
             }
+            self.warn_of_loss(&answer, &ahead, chunks).await;
             self.take_answer(&answer, &ahead, chunks).await?;
             let is_over = self.position.is_at_end() || self.stream.is_at_end() || chunks.is_closed();
             let moves = self.stream.returns_to_rack(self.options.rack_recheck) || self.stream.should_yield();
@@ -160,6 +162,16 @@ impl Reader {
             }
         }
         Ok(())
+    }
+
+    /// Tells a reader that has got records which a recovery has lost, when it goes on after them.
+    async fn warn_of_loss(&mut self, answer: &CheckedBatches, ahead: &Ahead, chunks: &Chunks) {
+        let next = self.position.next.0;
+        if let Some(lost) = self.stream.gaps.lost_before(next).filter(|_| answer.marks.next_offset > next) {
+            let what = lost_text(self.topic.name.as_str(), self.partition.0, &lost);
+            let warning = Some(format!("{what}, and this reader was past them; it goes on after the gap"));
+            self.hand_on(Chunk { warning, ..Chunk::default() }, ahead, chunks).await;
+        }
     }
 
     /// Passes on the records of a response, and the gap after them.

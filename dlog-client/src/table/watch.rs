@@ -49,8 +49,8 @@ pub enum Event {
     Delete(Entry),
     /// The copy is complete.
     Synced,
-    /// Remove all keys of this partition, since deletes may have been missed. Its entries follow, and
-    /// then [`Event::Synced`].
+    /// Remove all keys of this partition, since deletes may have been missed, or a forced recovery has lost
+    /// changes. Its entries follow, and then [`Event::Synced`].
     Reset(u32),
 }
 

@@ -49,7 +49,7 @@ pub async fn list(
         .collect();
     let request = &request;
     let visit = |(partition, asked): (PartitionIndex, Result<Asked, ErrorDetail>)| async move {
-        match async { asked?.offsets(request, deadline).await }.await {
+        match async { asked?.offsets(context, request, deadline).await }.await {
             Ok(offsets) => PartitionOffsets { partition: partition.0, ..offsets },
             Err(error) => PartitionOffsets {
                 partition: partition.0,
@@ -91,7 +91,12 @@ fn ask(context: &NodeContext, log: LogId, request: &ListOffsetsInput) -> Result<
 }
 
 impl Asked {
-    async fn offsets(self, request: &ListOffsetsInput, deadline: Instant) -> Result<PartitionOffsets, ErrorDetail> {
+    async fn offsets(
+        self,
+        context: &NodeContext,
+        request: &ListOffsetsInput,
+        deadline: Instant,
+    ) -> Result<PartitionOffsets, ErrorDetail> {
         let (isolation, is_confirmed) = (request.isolation, self.answer.is_some());
         let high_watermark = match self.answer {
             Some(answer) => answer.answer(deadline).await?,
@@ -115,7 +120,15 @@ impl Asked {
             None => None,
         };
         let records_below = match request.count_below {
-            Some(below) => Some(reader.count_records(log_start..below.min(high_watermark).max(log_start)).await?),
+            Some(below) => {
+                let offsets = log_start..below.min(high_watermark).max(log_start);
+                Some(
+                    reader
+                        .count_records(offsets.clone())
+                        .await?
+                        .saturating_sub(context.skipped_in(&self.handle, offsets)),
+                )
+            }
             None => None,
         };
         let compacted = self.handle.compacted();

@@ -30,13 +30,15 @@ pub async fn here(context: &NodeContext, places: Vec<LogPlace>) -> Vec<UnreadRec
     for (reader, place, passed) in started {
         led.push((reader, place, passed.await));
     }
-    let read = move || led.into_iter().map(|(reader, place, passed)| behind(&reader, place, passed)).collect();
+    let context = context.clone();
+    let read =
+        move || led.into_iter().map(|(reader, place, passed)| behind(&context, &reader, place, passed)).collect();
     // Reading the time stamps from disk would block the runtime.
     tokio::task::spawn_blocking(read).await.unwrap_or_default()
 }
 
 /// Between the place and `passed`, all offsets are known to be hidden.
-fn behind(reader: &PartitionReader, place: LogPlace, passed: Offset) -> UnreadRecords {
+fn behind(context: &NodeContext, reader: &PartitionReader, place: LogPlace, passed: Offset) -> UnreadRecords {
     let handle = &reader.replica;
     let (log_start, high_watermark) = (handle.log_start(), handle.progress().high_watermark);
     let next = Offset(place.offset).max(log_start);
@@ -46,6 +48,7 @@ fn behind(reader: &PartitionReader, place: LogPlace, passed: Offset) -> UnreadRe
     let offsets = high_watermark.0.saturating_sub(next.0);
     // If the records can't be counted, every offset counts, so that lag is never too low.
     let records = handle.reader().filter(|_| offsets > 0).and_then(|log| log.count_records(first..high_watermark).ok());
+    let records = records.map(|records| records.saturating_sub(context.skipped_in(handle, first..high_watermark)));
     UnreadRecords {
         place: Some(place),
         log_start: log_start.0,

@@ -19,7 +19,7 @@ use crate::state::snapshot::SharedSnapshot;
 use crate::state::tables::Tables;
 use dlog_consensus::{PeerStatus, Role};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
-use dlog_core::{LogId, NodeId, Term};
+use dlog_core::{LogId, NodeId, Offset, Term};
 use dlog_memory::Memory;
 use dlog_metrics::Metrics;
 use dlog_protocol::{status, v1};
@@ -105,6 +105,13 @@ impl NodeContext {
             .filter(|name| catalogue.topic_by_name(name.as_str()).is_none())
             .cloned()
             .collect()
+    }
+
+    /// How many of these offsets recoveries have skipped, and a count of records takes for records. That
+    /// of the compacted part is exact.
+    pub(crate) fn skipped_in(&self, handle: &ReplicaHandle, offsets: std::ops::Range<Offset>) -> u64 {
+        let offsets = offsets.start.max(handle.compacted().to).max(handle.log_start()).0..offsets.end.0;
+        self.catalogue().partition_of_log(handle.log).map_or(0, |partition| partition.gaps.count_in(offsets))
     }
 
     /// The same context for clients of another listener.

@@ -2,6 +2,7 @@
 //! derived from it.
 
 use super::view::ClusterView;
+use dlog_core::recovery_gaps::RecoveryGaps;
 use dlog_core::{LogIndex, NodeId, TopicName};
 use dlog_protocol::v1::{NodeReportResponse, ReplicaReport, TopicSummary};
 use dlog_replication::Catalogue;
@@ -60,7 +61,8 @@ impl ClusterSnapshot {
             let leader = self.view.leader(partition.log);
             let best = self.view.best(partition.log);
             topic.bytes += best.map_or(0, |replica| replica.bytes);
-            topic.records = topic.records.zip(best).map(|(sum, replica)| sum.saturating_add(records(replica)));
+            topic.records =
+                topic.records.zip(best).map(|(sum, replica)| sum.saturating_add(records(replica, &partition.gaps)));
             topic.without_leader += u32::from(leader.is_none());
             topic.under_replicated += u32::from(leader.is_none_or(|led| led.in_sync.len() < replicas as usize));
         }
@@ -68,11 +70,12 @@ impl ClusterSnapshot {
     }
 }
 
-/// The records of a replica: one for each offset, except where compaction has left gaps.
-fn records(replica: &ReplicaReport) -> u64 {
+/// The records of a replica: one for each offset, except where compaction and recoveries have left gaps.
+fn records(replica: &ReplicaReport, gaps: &RecoveryGaps) -> u64 {
     let (to, kept) = replica.compaction.as_ref().map_or((0, 0), |clean| (clean.to, clean.records));
     let clean = kept.min(to.saturating_sub(replica.log_start));
-    clean + replica.high_watermark.saturating_sub(to.max(replica.log_start))
+    let dirty = to.max(replica.log_start)..replica.high_watermark;
+    clean + dirty.end.saturating_sub(dirty.start).saturating_sub(gaps.count_in(dirty))
 }
 
 #[cfg(test)]
@@ -84,7 +87,10 @@ mod tests {
     fn deleted_and_compacted_records_are_not_counted() {
         let count = |log_start, clean: Option<(u64, u64)>| {
             let compaction = clean.map(|(to, records)| Compaction { to, records, ..Compaction::default() });
-            records(&ReplicaReport { log_start, high_watermark: 100, compaction, ..ReplicaReport::default() })
+            records(
+                &ReplicaReport { log_start, high_watermark: 100, compaction, ..ReplicaReport::default() },
+                &RecoveryGaps::default(),
+            )
         };
         assert_eq!([count(0, None), count(30, None)], [100, 70]);
         assert_eq!([count(0, Some((80, 5))), count(90, Some((80, 5)))], [25, 10]);

@@ -1,14 +1,17 @@
 //! [`Catalogue::recovered`]: the catalogue of a cluster that goes on without its lost nodes. It has no
-//! new key or field, so every version that knows the cluster's level can start from it.
+//! field above its level, so every version that knows the cluster's level can start from it.
 
 use super::state::{Key, MetadataValue, NodeValue, PartitionValue};
 use super::{AuditEntry, Catalogue, LoadError};
 use crate::bootstrap::voter_count;
 use crate::changes::{Changes, StateKey};
+use crate::level::LEVEL_OF_RECOVERY_GAPS;
 use crate::node_state::NodeState;
+use dlog_core::recovery_gaps::RecoveryGaps;
 use dlog_core::{LogId, LogIndex, NodeId, ReplicaId, Term};
 use prost::Message;
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 /// How many ids of topics, logs and replicas are left out, since lost nodes may have given them.
 pub const SKIPPED_IDS: u32 = 1 << 20;
@@ -23,6 +26,8 @@ pub struct Recovery {
     pub removed_through: NodeId,
     /// For every partition.
     pub logs: BTreeMap<LogId, Remaining>,
+    /// The offsets that forced logs skip.
+    pub gaps: BTreeMap<LogId, Range<u64>>,
     pub audit: AuditEntry,
 }
 
@@ -68,7 +73,7 @@ impl Catalogue {
         for (key, value) in &mut entries {
             match Key::decode(key) {
                 Some(Key::Node(node)) => edit(value, |value| recovery.edit_node(node, value)),
-                Some(Key::Partition(..)) => edit(value, |value| recovery.edit_partition(value)),
+                Some(Key::Partition(..)) => edit(value, |value| recovery.edit_partition(value, self.level())),
                 Some(Key::Metadata) => edit(value, |value| recovery.edit_voters(value)),
                 _ => {}
             }
@@ -99,7 +104,12 @@ impl Recovery {
         (value.intent, value.confirmed_membership) = (self.index.0, 0);
     }
 
-    fn edit_partition(&self, value: &mut PartitionValue) {
+    fn edit_partition(&self, value: &mut PartitionValue, level: u32) {
+        if let Some(gap) = self.gaps.get(&LogId(value.log)).filter(|_| level >= LEVEL_OF_RECOVERY_GAPS) {
+            let mut gaps = RecoveryGaps::of_bounds(&value.gaps);
+            gaps.push(gap.clone());
+            value.gaps = gaps.bounds();
+        }
         let remaining = &self.logs[&LogId(value.log)];
         let mut replicas = Vec::from_iter(remaining.replicas().iter().map(|replica| replica.0));
         replicas.sort_unstable();

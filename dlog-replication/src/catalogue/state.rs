@@ -271,6 +271,9 @@ pub(crate) struct PartitionValue {
     /// 0 if the partition was created with its topic.
     #[prost(uint64, tag = "12")]
     pub(crate) added_at: u64,
+    /// The first offset and the end of each gap of a recovery; level 8.
+    #[prost(uint64, repeated, tag = "13")]
+    pub(crate) gaps: Vec<u64>,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -13,6 +13,7 @@ use crate::command::{AlterTopic, CreateTopic, DeleteTopic, PreferLeader};
 use crate::outcome::{CommandOutcome, Rejection, RejectionCode, shown};
 use crate::settings::{SettingChanges, SettingError, TopicSettings};
 use dlog_core::limits::{COORDINATOR_SEGMENT_BYTES, COORDINATOR_TOPIC, COORDINATORS, REPLICAS_PER_PARTITION_MAX};
+use dlog_core::recovery_gaps::RecoveryGaps;
 use dlog_core::topic_name::{RESERVED_PREFIX, TopicName};
 use dlog_core::{LogId, LogIndex, LogKind, NodeId, PartitionIndex, ReplicaId, Term, TimestampMs, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -90,6 +91,8 @@ pub struct PartitionInfo {
     /// Whether an operator has chosen its replicas or leader. The planner then leaves both as they
     /// are.
     pub chosen: bool,
+    /// What forced recoveries have skipped since level 8.
+    pub gaps: RecoveryGaps,
 }
 
 impl PartitionInfo {
@@ -297,6 +300,7 @@ impl Topics {
                 confirmed_membership: LogIndex::ZERO,
                 holders,
                 chosen,
+                gaps: RecoveryGaps::default(),
             };
             put_partition(&partition, changes);
             self.index_partition(&partition);

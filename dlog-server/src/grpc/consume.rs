@@ -16,7 +16,7 @@ use super::responses::{STREAM_PATIENCE, Sender};
 use crate::grpc::status::to_status;
 use bytes::Bytes;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
-use dlog_core::{Offset, TopicName, limits};
+use dlog_core::{Offset, TopicName, limits, recovery_gaps};
 use dlog_node::api::read::{Answer, Chunk, Filtering, PartitionReader, RecordOptions};
 use dlog_node::api::{NodeContext, ReplicaProgress, lookup};
 use dlog_node::auth::{Caller, Direction, Operation, Permission};
@@ -91,7 +91,13 @@ pub fn start(
             format!("{} consume streams are open on this node; try another replica", limits::CONSUME_STREAMS_MAX);
         to_status(context, ErrorDetail::rejected(ErrorCode::Overloaded, Stage::Service, text))
     })?;
-    let (answers, response) = Sender::new(context, STREAM_PATIENCE, permit);
+    let (answers, mut response) = Sender::new(context, STREAM_PATIENCE, permit);
+    if let Some(partition) =
+        context.catalogue().partition_of_log(consumer.reader.replica.log).filter(|it| !it.gaps.is_empty())
+    {
+        let gaps = partition.gaps.to_string().parse().expect("it has only digits, commas and hyphens");
+        response.headers_mut().insert(recovery_gaps::HEADER, gaps);
+    }
     let closing = service.closing.clone();
     tokio::spawn(async move {
         let permission = Permission::topic(Operation::Read, consumer.topic.as_str());

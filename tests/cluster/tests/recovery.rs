@@ -3,6 +3,7 @@
 mod copies;
 mod damage_table;
 mod file_kinds;
+mod gap_readers;
 mod histories;
 mod journal_dir;
 mod lost_nodes;

@@ -1,11 +1,14 @@
-"""librdkafka's clients run through a forced recovery, and can't delete from a protected topic."""
+"""Kafka's clients run through a forced recovery, and can't delete from a protected topic."""
 
 import subprocess
+import tempfile
 import unittest
 
+import kafka_clients
 import nodes
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource
+from test_kafka_groups_long import Members, java
 
 
 class Recovery(unittest.TestCase):
@@ -52,6 +55,35 @@ class Recovery(unittest.TestCase):
         self.assertEqual(seen, {0: b"first", 1: b"kept", 2: b"lost", 2_000_000_000: b"after"})
         with self.assertRaisesRegex((KafkaException, SystemError), "SEQUENCE|_FATAL|exception set"):
             send(idempotent, b"refused")
+
+    @unittest.skipUnless(kafka_clients.JAVA_CLIENTS, "CI and make kafka bring Java's clients")
+    def test_javas_running_consumer_goes_on_after_records_that_are_lost(self):
+        cluster = nodes.Nodes(3)
+        self.addCleanup(cluster.stop)
+        members = Members(self.enterContext(tempfile.TemporaryDirectory(prefix="dlog-java-recovery.")))
+        self.addCleanup(members.kill_all)
+        nodes.dlog(cluster.servers, "topic", "create", "t")
+        settings = (f"bootstrap.servers={cluster.servers}", "session.timeout.ms=6000", "heartbeat.interval.ms=500")
+        members.start("java", java(kafka_clients.JAVA_CLIENTS[-1].libraries, "t", "g", *settings))
+
+        def read():
+            return [int(words[3]) for words in members.said("read")]
+
+        def write(offset):
+            nodes.dlog(cluster.servers, "produce", "t", "--timeout", "60s", stdin=b"value\n")
+            nodes.until(lambda: offset in read(), f"offset {offset} is read")
+
+        write(0)
+        nodes.dlog(cluster.servers, "consume", "t", "--node", "n1", "--follow", "--count", "1")
+        cluster.kill("n1")
+        write(1)
+        for name in ("n2", "n3"):
+            del cluster.processes[cluster.kill(name)], cluster.addresses[name], cluster.commands[name]
+        command = [nodes.DLOG, "recover", "--data-dir", cluster.folder / "n1", "--accept-loss", "--yes"]
+        subprocess.run(command, check=True, capture_output=True)
+        cluster.start_again("n1")
+        write(2_000_000_000)
+        self.assertEqual((set(read()), list(members.said("ended"))), ({0, 1, 2_000_000_000}, []))
 
     def test_a_protected_topic_refuses_kafkas_admin(self):
         cluster = nodes.Nodes(1)

@@ -100,12 +100,13 @@ impl Follower {
     }
 
     async fn watch(&self, mut start: Option<Coverage>) -> Result<Infallible, Error> {
+        let mut reset_gap = None;
         loop {
             let coverage = match start.take() {
                 Some(coverage) => coverage,
                 None => self.list().await?,
             };
-            match self.follow(coverage).await {
+            match self.follow(coverage, &mut reset_gap).await {
                 Err(error) if error.code() != ErrorCode::OffsetOutOfRange => return Err(error),
                 _ => self.send(Some(Event::Reset(self.partition)), Offset::ZERO, &None).await,
             }
@@ -177,8 +178,9 @@ impl Follower {
         }
     }
 
-    /// Sends changes until a deletion may have been missed.
-    async fn follow(&self, mut coverage: Coverage) -> Result<(), Error> {
+    /// Sends changes until a deletion may have been missed, or the watcher has changes that a recovery has lost.
+    /// `reset_gap` is the start of the gap that has caused the last reset, and must not cause another.
+    async fn follow(&self, mut coverage: Coverage, reset_gap: &mut Option<u64>) -> Result<(), Error> {
         let (mut stream, mut advanced_at) = (self.stream(coverage.indexed_to), Instant::now());
         let mut is_behind = !coverage.covers(coverage.indexed_to);
         loop {
@@ -187,6 +189,11 @@ impl Follower {
             let Some((CheckedBatches { batches, marks }, turn)) = self.read(&mut stream, is_behind).await? else {
                 return Ok(());
             };
+            if let Some(lost) = stream.gaps.lost_before(from.0)
+                && reset_gap.replace(lost.start) != Some(lost.start)
+            {
+                return Ok(());
+            }
             is_behind = turn.is_some() && marks.next_offset < marks.high_watermark;
             let (compacted_to, tombstones_below) = (Offset(marks.compacted_to), Offset(marks.tombstones_below));
             let removed = LogMarks { compacted_to, tombstones_below, ..LogMarks::default() };

@@ -44,6 +44,7 @@ pub async fn describe(
     let local = expired_below(context, &handle, &after).filter(|_| !compacts);
     let (start, to) = (handle.log_start(), local.unwrap_or(end).max(handle.local_start()).min(end));
     let records = PartitionReader::committed(&handle).count_records(start..to.max(start)).await?;
+    let records = records.saturating_sub(context.skipped_in(&handle, start..to));
     Ok(Deletion { records, is_upper_bound: records > 0 && (local < Some(to) || progress.has_transactions) })
 }
 

@@ -226,6 +226,18 @@ impl QueueApi {
         let isolation = if taken.answer.is_committed { Isolation::Committed } else { Isolation::Uncommitted };
         let reader = PartitionReader::new(&source.replica, isolation);
         while !lock.span.offsets().is_empty() && (taken.jobs.is_empty() || taken.memory.bytes() < take.bytes_max) {
+            let catalogue = self.context().catalogue();
+            if let Some(end) =
+                catalogue.partition_of_log(source.replica.log).and_then(|it| it.gaps.end_of(lock.span.first))
+            {
+                reports.push(Settlement::new(
+                    Span::new(source.partition, lock.span.first..end),
+                    take.holder,
+                    Verdict::Skip,
+                ));
+                lock.span.first = end.min(lock.span.end);
+                continue;
+            }
             let offsets = Offset(lock.span.first)..Offset(lock.span.end);
             let bytes_max = take.bytes_max.saturating_sub(taken.memory.bytes());
             let wanted = Wanted { offsets, bytes_max, is_plain: !take.is_kafka };

@@ -4,6 +4,7 @@ use super::{PartitionInfo, TopicInfo, Topics};
 use crate::catalogue::state::{Key, PartitionValue, TopicValue};
 use crate::changes::Changes;
 use crate::settings::TopicSettings;
+use dlog_core::recovery_gaps::RecoveryGaps;
 use dlog_core::topic_name::TopicName;
 use dlog_core::{LogId, LogIndex, PartitionIndex, ReplicaId, Term, TimestampMs, TopicId};
 
@@ -55,6 +56,7 @@ impl Topics {
             chosen: value.chosen,
             first_term: Term(value.first_term),
             added_at: LogIndex(value.added_at),
+            gaps: RecoveryGaps::of_bounds(&value.gaps),
         };
         self.partitions.insert((topic, index), info);
         Ok(())
@@ -98,6 +100,7 @@ pub(super) fn put_partition(info: &PartitionInfo, changes: &mut Changes) {
         chosen: info.chosen,
         first_term: info.first_term.0,
         added_at: info.added_at.0,
+        gaps: info.gaps.bounds(),
     };
     changes.put(Key::Partition(info.topic, info.index), &value);
 }

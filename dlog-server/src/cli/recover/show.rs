@@ -77,7 +77,8 @@ pub fn plan(args: &RecoverArgs, plan: &Plan) -> anyhow::Result<()> {
     }
     if plan.catalogue.tier_store().is_some() {
         out::note(
-            "warning: the object store may have records that no survivor has; before any node starts, save them: dlog tier recover URL DIR",
+            "warning: the object store may have records that no survivor has, and readers won't get them. The nodes \
+             may start, but save those records before retention deletes them: dlog tier recover URL DIR",
         );
     }
     Ok(())

@@ -10,6 +10,7 @@ use crate::backup::missing::{Missing, Why};
 use crate::backup::replicas::Replicas;
 use anyhow::{Context, bail, ensure};
 use dlog_client::{CheckedBatches, Error, ErrorCode, Stage};
+use dlog_core::recovery_gaps::lost_text;
 use dlog_core::{BatchHeader, Offset, batch_cut};
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::SalvageRequest;
@@ -213,6 +214,10 @@ impl PartitionBackup {
         self.position = self.position.max(file.has.next_offset).max(log_start);
         let mut reading = self.origin.read(self.position, until);
         while let Some(CheckedBatches { mut batches, marks }) = reading.next().await? {
+            if let Some(lost) = reading.gaps.lost_before(file.has.next_offset) {
+                let what = lost_text(self.origin.replicas.topic.as_str(), self.known.partition, &lost);
+                bail!("{what}, and this backup has them: keep it, and use another directory");
+            }
             self.check_tombstones(file.has, marks.tombstones_below)?;
             // A record that is missing may have been replaced by one after the end.
             if Some(marks.compacted_to) > reading.request.until {

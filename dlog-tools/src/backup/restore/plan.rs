@@ -11,6 +11,7 @@ use dlog_client::{Client, ErrorCode, NewTopic, OffsetsQuery, Stage};
 use dlog_core::SizeClass;
 use dlog_core::TopicId;
 use dlog_core::copy::{SOURCE, active_source};
+use dlog_core::recovery_gaps::GAP_MIN;
 use dlog_core::table::PARTITIONER;
 use dlog_format::out;
 use std::collections::BTreeMap;
@@ -27,8 +28,6 @@ const UNFINISHED_KEEPING_MS: &str = "3153599999999";
 const MIN_IN_SYNC: &str = "min.insync.replicas";
 const DISCARD: &str = "retention.discard";
 const PROTECTED: &str = "protected";
-/// A log that a recovery has forced ends above this offset.
-const RECOVERY_GAP: u64 = 1_000_000_000;
 const MINUTE_MS: u64 = 60_000;
 const DAY_MS: u64 = 24 * 60 * MINUTE_MS;
 
@@ -223,13 +222,20 @@ impl Planner {
         id: TopicId,
         marks: &[PartitionOffsets],
     ) -> anyhow::Result<Option<u32>> {
-        for (has, marks) in topic.partitions.iter().zip(marks).filter(|(_, marks)| marks.high_watermark >= RECOVERY_GAP)
-        {
+        for (has, marks) in topic.partitions.iter().zip(marks).filter(|(_, marks)| marks.high_watermark >= GAP_MIN) {
+            let replicas = self.replicas(&topic.name, id, has.partition)?;
+            if replicas
+                .read(has.next_offset, marks.high_watermark)
+                .find_gaps()
+                .await?
+                .lost_before(has.next_offset)
+                .is_some()
+            {
+                return Ok(Some(has.partition));
+            }
+            // The cluster doesn't know the gaps that were made below level 8.
             if has.records > 0 && has.next_offset > marks.log_start.max(marks.compacted_to) {
-                let last = self
-                    .replicas(&topic.name, id, has.partition)?
-                    .first_batch(has.next_offset - 1..has.next_offset)
-                    .await?;
+                let last = replicas.first_batch(has.next_offset - 1..has.next_offset).await?;
                 if last.is_none_or(|(header, _)| header.base_offset.0 >= has.next_offset) {
                     return Ok(Some(has.partition));
                 }

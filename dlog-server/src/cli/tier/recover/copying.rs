@@ -26,13 +26,25 @@ struct Copier<'a> {
     /// The first offset that is neither copied nor missing. It is never inside a batch, because all
     /// objects of a log have the same frames.
     next: Offset,
+    /// Where the objects of another history take over.
+    end: Offset,
 }
 
 pub async fn copy(log: &StoredLog, file: BatchWriter, meter: &Meter) -> anyhow::Result<Copied> {
     let Range { start, end } = log.offsets();
-    let (mut copier, mut missing) = (Copier { log, file, meter, next: start }, Vec::<Range<Offset>>::new());
+    let (mut copier, mut missing) = (Copier { log, file, meter, next: start, end }, Vec::<Range<Offset>>::new());
     while copier.next < end {
-        let Some(gap) = copier.step(end).await? else { continue };
+        let next = copier.next;
+        let filling = log.fillings.iter().rfind(|it| it.gap.contains(&next));
+        let objects = filling.map_or_else(|| Vec::from_iter(log.objects()), |it| it.objects.iter().collect());
+        // The rest of a gap never had records, as far as the store knows.
+        if let Some(filling) = filling.filter(|_| objects.iter().all(|object| object.offsets().end <= next)) {
+            copier.next = filling.gap.end;
+            continue;
+        }
+        let later = log.fillings.iter().map(|it| it.gap.start).filter(|start| *start > next);
+        copier.end = later.fold(filling.map_or(end, |it| it.gap.end), Ord::min);
+        let Some(gap) = copier.step(&objects).await? else { continue };
         match missing.last_mut() {
             Some(last) if last.end == gap.start => last.end = gap.end,
             _ => missing.push(gap),
@@ -45,11 +57,11 @@ pub async fn copy(log: &StoredLog, file: BatchWriter, meter: &Meter) -> anyhow::
 impl Copier<'_> {
     /// Copies from the first object that has the next offset intact. If none has, it skips to where
     /// one might, and returns the offsets between.
-    async fn step(&mut self, end: Offset) -> anyhow::Result<Option<Range<Offset>>> {
+    async fn step(&mut self, objects: &[&Object]) -> anyhow::Result<Option<Range<Offset>>> {
         let (log, from) = (self.log, self.next);
-        let later = log.objects().map(|object| object.offsets().start).filter(|start| *start > from);
-        let mut resume = later.min().unwrap_or(end);
-        for object in Vec::from_iter(log.objects().filter(|object| object.offsets().contains(&from))) {
+        let later = objects.iter().map(|object| object.offsets().start).filter(|start| *start > from);
+        let mut resume = later.fold(self.end, Ord::min);
+        for object in Vec::from_iter(objects.iter().filter(|object| object.offsets().contains(&from))) {
             let mut damage_end = object.offsets().end;
             let mut copied = self.copy_object(object, &mut damage_end).await;
             if self.next == from && copied.as_ref().is_err_and(|error| error.is::<Unusable>()) {
@@ -82,6 +94,9 @@ impl Copier<'_> {
                     self.copy_block(&summary, block, &bytes).inspect_err(|_| *damage_end = block.last.next_offset)?;
                 }
                 self.meter.add(size);
+                if self.next == self.end {
+                    return Ok(());
+                }
             }
         }
         Ok(())
@@ -89,7 +104,8 @@ impl Copier<'_> {
 
     fn copy_block(&mut self, summary: &Summary, block: &Block, bytes: &Bytes) -> anyhow::Result<()> {
         let frames = block.frames(self.log.id, bytes).map_err(Unusable::from)?.into_iter();
-        let wanted = frames.filter(|frame| frame.kind == FrameKind::Records && frame.base_offset >= self.next);
+        let wanted = frames
+            .filter(|frame| frame.kind == FrameKind::Records && (self.next..self.end).contains(&frame.base_offset));
         let batches = wanted.map(|frame| frame.payload).collect();
         let mut read = BatchRead { batches, aborts: summary.aborts.clone(), ..BatchRead::none(self.next) };
         drop_hidden(&mut read);
@@ -97,7 +113,7 @@ impl Copier<'_> {
         let batches = read.batches.into_iter().map(with_header).collect::<Result<Vec<_>, _>>();
         let batches = batches.map_err(|error| Unusable(error.to_string()))?;
         block_in_place(|| self.file.append(&batches))?;
-        self.next = block.last.next_offset;
+        self.next = block.last.next_offset.min(self.end);
         Ok(())
     }
 }

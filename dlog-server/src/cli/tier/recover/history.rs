@@ -1,10 +1,86 @@
 //! Tells the histories of a log apart. A cluster that is started from snapshots of its disks writes
-//! other records at the same offsets, and its folder then has the objects of both.
+//! other records at the same offsets, and its folder then has the objects of both. After a forced recovery
+//! the earlier history's records lie in a gap of the later one, and collide with nothing.
 
-use super::logs::{StoredLog, Unusable};
+use super::logs::{StoredLog, Unusable, span};
+use dlog_core::recovery_gaps::GAP_MIN;
 use dlog_core::tier::Point;
+use dlog_core::{BatchHeader, FrameKind, Offset, copy};
 use dlog_tier::Object;
 use std::collections::BTreeSet;
+use std::ops::Range;
+
+/// Offsets in a gap, and the objects of the earlier history that has them.
+pub struct Filling {
+    pub gap: Range<Offset>,
+    pub objects: Vec<Object>,
+}
+
+/// The gap of a recovery, and the point at which its log was forced.
+struct Gap {
+    offsets: Range<Offset>,
+    after: Point,
+}
+
+/// Divides the abandoned objects into those that fill the gaps of the `kept` ones, in the order of their
+/// offsets, and the offsets that are left out.
+pub async fn fill_gaps(
+    log: &StoredLog,
+    kept: &[Object],
+    mut abandoned: Vec<Object>,
+) -> anyhow::Result<(Vec<Filling>, Option<Range<Offset>>)> {
+    let (mut fillings, mut left_out) = (Vec::new(), Vec::new());
+    let mut free = if abandoned.is_empty() { Vec::new() } else { gaps(log, kept).await? };
+    while !abandoned.is_empty() {
+        let earlier = split_off_abandoned(log, &mut abandoned).await?;
+        let objects = std::mem::replace(&mut abandoned, earlier);
+        let (Some(offsets), Some(last)) = (span(&objects), objects.last()) else { continue };
+        let Some(at) = free.iter().position(|gap| gap.offsets.start < offsets.end && offsets.end <= gap.offsets.end)
+        else {
+            left_out.push(offsets);
+            continue;
+        };
+        let gap = free.remove(at);
+        let is_continued = offsets.start >= gap.offsets.start
+            || is_on_the_way(log, &objects, gap.after, last.name.last).await? == Some(true);
+        left_out.extend((!is_continued).then_some(offsets.start..gap.offsets.start));
+        // It may have been recovered itself, and so have a gap for a still earlier history.
+        free.extend(gaps(log, &objects).await?.into_iter().filter(|inner| inner.offsets.start >= gap.offsets.start));
+        // The first records of an emptied partition may have expired, and are then not missing.
+        let start = if gap.offsets.start == Offset::ZERO { offsets.start } else { gap.offsets.start };
+        fillings.push(Filling { gap: start..gap.offsets.end, objects });
+    }
+    fillings.sort_by_key(|it| (it.gap.start, std::cmp::Reverse(it.gap.end)));
+    Ok((fillings, left_out.into_iter().reduce(|a, b| a.start.min(b.start)..a.end.max(b.end))))
+}
+
+/// The gaps in a history. Only blocks with that many offsets are read.
+async fn gaps(log: &StoredLog, objects: &[Object]) -> anyhow::Result<Vec<Gap>> {
+    let is_wide = |before: Point, last: Point| last.next_offset.since(before.next_offset) >= GAP_MIN / 2;
+    let mut gaps = Vec::<Gap>::new();
+    for object in objects.iter().filter(|object| is_wide(object.name.before, object.name.last)) {
+        let read = async {
+            let mut frames = Vec::new();
+            for block in log.summary(object).await?.blocks.iter().filter(|block| is_wide(block.before, block.last)) {
+                frames.extend(
+                    block.frames(log.id, &log.get(object, block.bytes.clone()).await?).map_err(Unusable::from)?,
+                );
+            }
+            Ok(frames)
+        };
+        let frames = read.await.or_else(|error| log.pass_over(object, error).map(|()| Vec::new()))?;
+        let is_closer = |payload| BatchHeader::decode(payload).is_ok_and(|header| header.producer_id == copy::CLOSER.0);
+        for frame in frames.iter().filter(|frame| frame.kind == FrameKind::Records && is_closer(&frame.payload)) {
+            let after =
+                Point { index: frame.index.previous(), next_offset: frame.base_offset, crc: frame.previous_crc };
+            match gaps.last_mut().filter(|gap| gap.offsets.end >= frame.base_offset) {
+                Some(gap) => gap.offsets.end = gap.offsets.end.max(frame.next_offset()),
+                None => gaps.push(Gap { offsets: frame.base_offset..frame.next_offset(), after }),
+            }
+        }
+    }
+    Ok(gaps)
+}
 
 /// Removes the objects that only an earlier history has, and returns them. `objects` is sorted.
 pub async fn split_off_abandoned(log: &StoredLog, objects: &mut Vec<Object>) -> anyhow::Result<Vec<Object>> {

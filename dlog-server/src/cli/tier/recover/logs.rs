@@ -1,6 +1,6 @@
 //! Finds the clusters and logs in a store, and reads their objects.
 
-use super::history;
+use super::history::{self, Filling};
 use anyhow::{Context, bail};
 use bytes::Bytes;
 use dlog_core::{LogId, Offset};
@@ -39,6 +39,8 @@ pub struct StoredLog {
     pub chain: Vec<Object>,
     /// The other objects. Most are uploads of leaders that were deposed.
     pub spares: Vec<Object>,
+    /// What earlier histories have in the gaps of recoveries. One that lies in another comes after it.
+    pub fillings: Vec<Filling>,
     /// The offsets of the objects that are left out, because a later history has replaced them.
     pub abandoned: Option<Range<Offset>>,
     /// The keys that the store has refused. These objects may be intact.
@@ -114,10 +116,12 @@ impl StoredLog {
             id,
             chain: Vec::new(),
             spares: Vec::new(),
+            fillings: Vec::new(),
             abandoned: None,
             refused: Arc::default(),
         };
-        log.abandoned = span(&history::split_off_abandoned(&log, &mut objects).await?);
+        let abandoned = history::split_off_abandoned(&log, &mut objects).await?;
+        (log.fillings, log.abandoned) = history::fill_gaps(&log, &objects, abandoned).await?;
         let Some(end) = objects.last().map(|object| object.name.last) else { return Ok(None) };
         log.chain = Chain::back_from(end, Offset::ZERO, objects.iter().copied()).objects;
         objects.retain(|spare| log.chain.binary_search_by_key(&spare.name, |object| object.name).is_err());
@@ -176,6 +180,6 @@ impl StoredLog {
     }
 }
 
-fn span<'a>(objects: impl IntoIterator<Item = &'a Object>) -> Option<Range<Offset>> {
+pub fn span<'a>(objects: impl IntoIterator<Item = &'a Object>) -> Option<Range<Offset>> {
     objects.into_iter().map(Object::offsets).reduce(|a, b| a.start.min(b.start)..a.end.max(b.end))
 }
