@@ -32,8 +32,10 @@ pub const PROMOTED: &str = "mirror.promoted";
 pub const OWN: &str = "mirror.own";
 /// Its value if all follow the source.
 pub const NONE_OWN: &str = "none";
+/// The topic setting that notes the source's `protected`. A mirror follows trims, so only its promotion applies that.
+pub const PROTECTED: &str = "mirror.protected";
 /// The settings that describe a mirror.
-pub const SETTINGS: [&str; 3] = [SOURCE, PROMOTED, OWN];
+pub const SETTINGS: [&str; 4] = [SOURCE, PROMOTED, OWN, PROTECTED];
 /// The longest gap before one batch. A frame counts its offsets in 32 bits.
 pub const GAP_MAX: u64 = 1 << 31;
 /// The most batches of one call.

@@ -31,6 +31,7 @@ pub mod frame;
 pub mod grant;
 pub mod identity;
 pub mod ids;
+pub mod inherited;
 pub mod limits;
 mod lz4;
 pub mod mutants;

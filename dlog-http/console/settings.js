@@ -50,11 +50,12 @@ const edit = (topic, key) => dialog(key ? `Edit ${key}` : "Add a setting", [
 function rows(topic) {
   const { config, config_defaults: defaults, config_notes: notes = {} } = topic;
   const isSet = (key) => Boolean(defaults) && !defaults.includes(key);
-  return Object.keys(config).sort((a, b) => isSet(b) - isSet(a)).map((key) => [
+  const inherited = (config["inherited.keys"] ?? "").split(",");
+  return Object.keys(config).filter((key) => !key.startsWith("inherited.")).sort((a, b) => isSet(b) - isSet(a)).map((key) => [
     h("code", {}, key),
     [h(isSet(key) ? "code.set" : "code", {}, visible(config[key])), notes[key] && h("small.note", {}, notes[key])],
     h("span.quiet", {}, meaning(key, config[key])),
-    isSet(key) ? state("set", "set here") : defaults && h("span.quiet", {}, "default"),
+    inherited.includes(key) ? h("span.quiet", {}, "inherited") : isSet(key) ? state("set", "set here") : defaults && h("span.quiet", {}, "default"),
     may("admin", topic.name) && h("button.plain", { type: "button", "aria-label": `Edit ${key}`, onclick: () => edit(topic, key) }, "Edit"),
   ]);
 }

@@ -5,6 +5,7 @@ use super::errors::KafkaError;
 use super::{Broker, broker_configs};
 use dlog_core::TopicId;
 use dlog_core::error::{ErrorCode, ErrorDetail};
+use dlog_core::inherited::INHERIT;
 use dlog_node::api::admin;
 use dlog_node::auth::{Operation, Permission};
 use dlog_protocol::TopicRef;
@@ -28,7 +29,7 @@ pub struct Alteration {
     target: Target,
     /// All settings before the change.
     pub held: Vec<Config>,
-    /// The new values in dlog's spelling. An empty value restores the default.
+    /// The new values in dlog's spelling. An empty value, or `inherit`, resets a setting.
     config: BTreeMap<String, String>,
 }
 
@@ -73,7 +74,13 @@ impl Alteration {
         let named = Vec::from_iter(self.config.keys().map(|key| SetTopicDefaults::name_of(key)));
         let others =
             self.held.iter().filter(|it| it.source == own && !named.contains(&SetTopicDefaults::name_of(it.name)));
-        self.config.extend(others.map(|it| (it.name.to_owned(), String::new())));
+        let reset = self.reset_value();
+        self.config.extend(others.map(|it| (it.name.to_owned(), reset.to_owned())));
+    }
+
+    /// As in Kafka, a topic's setting goes back to the cluster's.
+    fn reset_value(&self) -> &'static str {
+        if let Target::Topic(_) = self.target { INHERIT } else { "" }
     }
 
     /// Sets a value.
@@ -96,7 +103,7 @@ impl Alteration {
             Target::Topic(_) => configs::named(name).is_ok(),
             Target::Cluster | Target::Node => broker_configs::is_default(name),
         };
-        if is_known { self.put(name, String::new()) } else { Ok(()) }
+        if is_known { self.put(name, self.reset_value().to_owned()) } else { Ok(()) }
     }
 
     fn put(&mut self, name: &str, value: String) -> Result<(), KafkaError> {

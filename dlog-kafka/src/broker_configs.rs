@@ -57,7 +57,7 @@ pub fn of_cluster(context: &NodeContext) -> Vec<Config> {
 
 fn fixed(name: &'static str, value: impl ToString, kind: Kind, meaning: &str) -> Config {
     let (value, documentation) = (value.to_string(), Some(meaning.to_owned()));
-    Config { name, value, source: Source::Node, kind, fixed: true, default: None, documentation }
+    Config { name, value, source: Source::Node, kind, fixed: true, default: None, inherited: None, documentation }
 }
 
 fn changeable(is_set: bool, config: Config) -> Config {

@@ -55,6 +55,8 @@ pub struct Config {
     pub fixed: bool,
     /// The broker setting that defines the default, and the default itself.
     pub default: Option<(&'static str, String)>,
+    /// The cluster's default when the topic was created.
+    pub inherited: Option<String>,
     /// What a user of Kafka must know about it in dlog.
     pub documentation: Option<String>,
 }
@@ -114,11 +116,16 @@ fn configs(info: &TopicInfo, settings: impl Iterator<Item = &'static Setting>) -
         let (own, default) = (info.settings.own(setting), default_of(setting, info.replicas));
         (own.is_some() || !setting.is_hidden).then(|| Config {
             name: setting.kafka_name,
-            source: if own.is_some() { Source::Topic } else { Source::Default },
+            source: match own {
+                Some(_) if info.settings.is_inherited(setting) => Source::Cluster,
+                Some(_) => Source::Topic,
+                None => Source::Default,
+            },
             value: own.map_or_else(|| default.clone(), |own| setting.values.to_kafka(&own)),
             kind: kind_of(setting),
             fixed: false,
             default: setting.broker_name.map(|name| (name, default)),
+            inherited: info.settings.inherited(setting).map(|value| setting.values.to_kafka(&value)),
             documentation: no_effect(setting),
         })
     };

@@ -106,7 +106,7 @@ fn gaps_of_recoveries(broker: &Broker, resource: &DescribeConfigsResource) -> Ve
 }
 
 fn message(config: Config, with_synonyms: bool, version: i16) -> DescribeConfigsResourceResult {
-    let Config { name, value, source, kind, fixed, default, documentation } = config;
+    let Config { name, value, source, kind, fixed, default, inherited, documentation } = config;
     let synonym = |name: &'static str, value: &str, source: Source| {
         DescribeConfigsSynonym::default()
             .with_name(StrBytes::from_static_str(name))
@@ -114,14 +114,21 @@ fn message(config: Config, with_synonyms: bool, version: i16) -> DescribeConfigs
             .with_source(source as i8)
     };
     // All places that define a value. The first one wins.
-    let own = (source != Source::Default).then(|| synonym(name, &value, source));
+    let is_inherited = inherited.is_some() && source == Source::Cluster;
+    let own = (source != Source::Default && !is_inherited).then(|| synonym(name, &value, source));
+    let of_broker = default.as_ref().map_or(name, |(name, _)| name);
+    let inherited = inherited.filter(|_| source != Source::Default).map(|it| synonym(of_broker, &it, Source::Cluster));
     let default = default.map(|(name, value)| synonym(name, &value, Source::Default));
     let result = DescribeConfigsResourceResult::default()
         .with_name(StrBytes::from_static_str(name))
         .with_value(Some(StrBytes::from_string(value)))
         .with_read_only(fixed)
         .with_config_source(source as i8)
-        .with_synonyms(if with_synonyms { own.into_iter().chain(default).collect() } else { Vec::new() });
+        .with_synonyms(if with_synonyms {
+            own.into_iter().chain(inherited).chain(default).collect()
+        } else {
+            Vec::new()
+        });
     match version >= KINDS_SINCE {
         true => result.with_config_type(kind as i8).with_documentation(documentation.map(StrBytes::from_string)),
         false => result,

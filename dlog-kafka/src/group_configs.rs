@@ -41,6 +41,7 @@ pub async fn describe(broker: &Broker, group: &str) -> Option<Vec<Config>> {
         kind: Kind::Int,
         fixed: false,
         default: Some(("group.consumer.session.timeout.ms", default)),
+        inherited: None,
         documentation: None,
     };
     let own = broker.queues.settings_of(group).await.ok()?;
@@ -55,6 +56,7 @@ pub async fn describe(broker: &Broker, group: &str) -> Option<Vec<Config>> {
         },
         fixed: false,
         default: None,
+        inherited: None,
         documentation: None,
     });
     Some([session].into_iter().chain(of_queue).collect())

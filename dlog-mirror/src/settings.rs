@@ -2,11 +2,11 @@
 
 use super::facts::{Config, Topic};
 use crate::kafka::{Origin, Setting as SourceSetting};
-use dlog_core::copy;
 use dlog_core::table::PARTITIONER;
+use dlog_core::{copy, inherited};
 use dlog_replication::TopicSettings;
-use dlog_replication::settings::{COMPRESSION, CleanupPolicy, DISCARD, REMOTE_STORAGE, Setting};
-use std::collections::BTreeSet;
+use dlog_replication::settings::{COMPRESSION, CleanupPolicy, DISCARD, PROTECTED, REMOTE_STORAGE, Setting};
+use std::collections::{BTreeMap, BTreeSet};
 
 const POLICY: &str = "cleanup.policy";
 /// The settings that decide when old records go.
@@ -33,7 +33,7 @@ const FLUSH: &str = "flush.messages";
 
 /// The names to ask the source for.
 pub fn keys() -> Vec<&'static str> {
-    [&RETENTION[..], &TIERING, &OTHERS, &[FLUSH]].concat()
+    [&RETENTION[..], &TIERING, &OTHERS, &[FLUSH, PROTECTED, inherited::VALUES]].concat()
 }
 
 pub fn is_of_dlog(settings: &[SourceSetting]) -> bool {
@@ -62,10 +62,11 @@ pub fn normal(key: &str, value: &str) -> Result<(String, String), String> {
 pub fn of_source(settings: &[SourceSetting]) -> Config {
     let copied = settings.iter().filter_map(|SourceSetting { name, value, origin }| {
         let value = match name.as_str() {
-            FLUSH => return None,
+            FLUSH | PROTECTED | inherited::VALUES => return None,
             name if TIERING.contains(&name) && !is_of_dlog(settings) => return None,
             // dlog has defaults of its own for its files.
-            "segment.bytes" | "segment.ms" if *origin != Origin::Topic => String::new(),
+            "segment.bytes" | "segment.ms" if *origin == Origin::Default => String::new(),
+            "segment.bytes" | "segment.ms" if *origin == Origin::Broker && !is_of_dlog(settings) => String::new(),
             COMPRESSION if value == "producer" => String::new(),
             POLICY if value.is_empty() => "none".to_owned(),
             // Redpanda's way to say that tombstones stay.
@@ -75,6 +76,22 @@ pub fn of_source(settings: &[SourceSetting]) -> Config {
         Some((Setting::named(name).ok()?.name.to_owned(), value))
     });
     copied.collect()
+}
+
+/// What a copy notes of its source without applying it: its protection, and which of the `wanted` values
+/// are not the topic's own. `is_chosen` holds for the settings that don't follow the source.
+fn notes(settings: &[SourceSetting], wanted: &Config, is_chosen: impl Fn(&str) -> bool) -> Config {
+    let value_of = |name| settings.iter().find(|it| it.name == name).map_or("", |it| it.value.as_str());
+    let of_brokers = Vec::from_iter(settings.iter().filter(|it| it.origin != Origin::Topic).filter_map(|it| {
+        let name = Setting::named(&it.name).ok()?.name;
+        normal(name, wanted.get(name).filter(|value| !value.is_empty() && !is_chosen(name))?).ok()
+    }));
+    let mut values = BTreeMap::from_iter(of_brokers.iter().map(|(name, value)| (name.as_str(), value.as_str())));
+    let keys = inherited::keys_text(&values.keys().copied().collect());
+    values.extend(inherited::values(value_of(inherited::VALUES)));
+    let (values, protected) = (inherited::values_text(&values), value_of(PROTECTED).to_owned());
+    let all = [(inherited::KEYS, keys), (inherited::VALUES, values), (copy::PROTECTED, protected)];
+    all.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
 /// The meaning of settings. Values that dlog refuses are left out.
@@ -145,6 +162,10 @@ pub fn changes(topic: &Topic, settings: &[SourceSetting], flags: &Config) -> Res
             changes.own.remove(key);
             changes.left_out.push(key.to_owned());
         }
+    }
+    // A cluster lists this for its mirrors once it takes such notes.
+    if present.contains_key(copy::PROTECTED) {
+        wanted.extend(notes(settings, &wanted, |key| changes.own.contains(key)));
     }
     for (key, value) in wanted {
         let (_, normal_value) = normal(&key, &value).map_err(|why| (key.clone(), why))?;

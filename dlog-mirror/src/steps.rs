@@ -9,6 +9,7 @@ use anyhow::ensure;
 use dlog_client::v1::{CommitPositionsRequest, ConfigureQueueRequest, CopyNote, GroupPosition};
 use dlog_client::{ErrorCode, NewTopic, Offset, OffsetsQuery};
 use dlog_core::copy::{self, SOURCE};
+use dlog_core::inherited;
 use dlog_format::exit::ExitError;
 use std::time::Duration;
 
@@ -32,6 +33,11 @@ impl Step {
     pub(super) fn reshapes(&self) -> bool {
         matches!(self, Step::Create { .. } | Step::Adopt { .. } | Step::Alter { .. } | Step::Grow { .. })
     }
+}
+
+/// Whether a setting describes the copy, and changes nothing in it.
+fn is_note(key: &str) -> bool {
+    copy::SETTINGS.contains(&key) || inherited::SETTINGS.contains(&key)
 }
 
 fn has_code(error: &anyhow::Error, code: ErrorCode) -> bool {
@@ -118,7 +124,7 @@ impl Mirror {
             }
             Step::Alter { topic, config } | Step::AlterTiering { topic, config } => {
                 admin.alter_topic(topic, config.clone(), dry_run).await?;
-                let changed = config.iter().filter(|(key, _)| !copy::SETTINGS.contains(&key.as_str()));
+                let changed = config.iter().filter(|(key, _)| !is_note(key));
                 let changed = Vec::from_iter(changed.map(|(key, value)| format!("{key}={value}")));
                 if !dry_run && !changed.is_empty() {
                     self.progress.note(format!("topic {topic}: set {}", list(&changed)));

@@ -341,6 +341,9 @@ pub struct AlterTopic {
     /// If not 0, the new number of replicas of each partition. Level 4.
     #[prost(uint32, tag = "6")]
     pub replicas: u32,
+    /// Names of those in `settings` that get their inherited values again. Level 8.
+    #[prost(string, repeated, tag = "7")]
+    pub inherited: Vec<String>,
 }
 
 /// Allocates a block of unique producer ids.

@@ -62,6 +62,7 @@
 //! Level 8 allows:
 //! - how long groups and producers are remembered: [`Expirations`](crate::settings::expirations::Expirations)
 //! - the ends of long locks, in the states of coordinators
+//! - what topics have inherited, and the setting `mirror.protected`
 //! - the gaps of forced recoveries: [`PartitionInfo::gaps`](crate::catalogue::PartitionInfo)
 
 use crate::command::CommandBody;
@@ -139,6 +140,10 @@ pub const LEVEL_OF_EXPIRATIONS: u32 = 8;
 pub const LEVEL_OF_LOCK_ENDS: u32 = 8;
 /// The level from which the catalogue has the gaps of forced recoveries.
 pub const LEVEL_OF_RECOVERY_GAPS: u32 = 8;
+/// The level from which topics remember the defaults that they have inherited.
+pub const LEVEL_OF_INHERITANCE: u32 = 8;
+/// The level from which a mirror notes whether its source is protected.
+pub const LEVEL_OF_MIRRORED_PROTECTION: u32 = 8;
 
 impl CommandBody {
     /// The level that the catalogue must have before such a command may be proposed.
@@ -148,6 +153,7 @@ impl CommandBody {
             CommandBody::CreateTopic(create) if create.id_seed != 0 => LEVEL_OF_RANDOM_TOPICS,
             CommandBody::CreateTopic(create) if !create.assignment.is_empty() => 4,
             CommandBody::AddPartitions(add) if !add.assignment.is_empty() => 4,
+            CommandBody::AlterTopic(alter) if !alter.inherited.is_empty() => LEVEL_OF_INHERITANCE,
             CommandBody::AlterTopic(alter) if alter.replicas != 0 => LEVEL_OF_RESIZING,
             CommandBody::CreateTopic(create) => {
                 level_of(create.settings.as_ref(), &[]).max(if create.avoid.is_empty() { 0 } else { 2 })

@@ -6,6 +6,7 @@
 
 mod batches;
 pub mod expirations;
+mod inherited;
 mod mirrors;
 mod policy;
 mod stored;
@@ -41,6 +42,8 @@ pub struct SettingChanges {
     pub settings: TopicSettings,
     /// The names of those that get their defaults again; none of them is in `settings`.
     pub defaults: Vec<String>,
+    /// The names of those in `settings` whose values are the inherited ones.
+    pub inherited: Vec<String>,
 }
 
 /// The reason why a setting is refused. `key` is its name as the client wrote it.
@@ -152,7 +155,9 @@ impl TopicSettings {
         for (setting, value) in changes.settings.all_own() {
             altered.put(setting, Some(value));
         }
+        altered.track_inherited(changes);
         altered.track_own(self, changes);
+        altered.protect_if_promoted(self);
         Ok(altered)
     }
 
@@ -174,7 +179,9 @@ impl TopicSettings {
             // Version 0.5 lists no default of these two, and all nodes must answer alike.
             let has_default =
                 setting.ignored.is_none() && !setting.marks_kind() && ![COMPRESSION, PROTECTED].contains(&setting.name);
-            self.own(setting).is_some() || (has_default && setting.level() <= level.max(3))
+            // By this one a mirror knows that the cluster takes it, and what a topic has inherited.
+            let is_offered = setting.name == dlog_core::copy::PROTECTED && self.mirrors().is_some();
+            self.own(setting).is_some() || ((has_default || is_offered) && setting.level() <= level.max(3))
         };
         SETTINGS.iter().filter(is_listed).map(|setting| (setting.name.to_owned(), self.value(setting))).collect()
     }
@@ -361,7 +368,7 @@ impl SettingChanges {
                 defaults.push(setting.name.to_owned());
             }
         }
-        Ok(SettingChanges { settings, defaults })
+        Ok(SettingChanges { settings, defaults, inherited: Vec::new() })
     }
 
     /// Whether there are no changes.

@@ -4,6 +4,7 @@ use crate::show::compaction::{self, CompactionJson};
 use crate::show::to_value;
 use crate::units;
 use dlog_client::v1::{PartitionDescription, PartitionOffsets, Placement, TopicDescription, TopicSummary};
+use dlog_core::inherited;
 use serde::Serialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -227,8 +228,10 @@ pub fn partition_row(p: &PartitionDescription) -> Vec<String> {
 /// `topic describe` as text.
 pub fn describe_text(topic: &TopicDescription) -> String {
     let mut text = format!("{}  id {}\n", topic.name, topic.id);
-    for (key, value) in &topic.config {
-        let note = topic.config_notes.get(key).map_or_else(String::new, |note| format!("  ({note})"));
+    for (key, value) in topic.config.iter().filter(|(key, _)| !inherited::SETTINGS.contains(&key.as_str())) {
+        let note = topic.config_notes.get(key).map(String::as_str);
+        let notes = inherited::has(&topic.config, key).then_some("inherited").into_iter().chain(note);
+        let note = String::from_iter(notes.map(|note| format!("  ({note})")));
         text.push_str(&format!("  {key} = {}{note}\n", value.escape_debug()));
     }
     let rows: Vec<Vec<String>> = topic.partitions.iter().map(partition_row).collect();

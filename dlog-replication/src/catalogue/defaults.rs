@@ -9,6 +9,7 @@ use super::tiering::check_policy;
 use super::topics::refuse_setting;
 use crate::changes::Changes;
 use crate::command::{CreateTopic, SetTopicDefaults};
+use crate::level::LEVEL_OF_INHERITANCE;
 use crate::outcome::{CommandOutcome, Rejection, RejectionCode};
 use crate::settings::expirations::Expirations;
 use crate::settings::{DISCARD, MIN_IN_SYNC, REMOTE_STORAGE, Setting, SettingChanges, TopicSettings};
@@ -41,7 +42,8 @@ impl TopicDefaults {
     /// If no topic could be created with the result.
     pub fn changed(&self, set: &SetTopicDefaults, replicas: u32) -> Result<TopicDefaults, Rejection> {
         set.settings.validate().map_err(refuse_setting)?;
-        let changes = SettingChanges { settings: set.settings.clone(), defaults: set.removed.clone() };
+        let changes =
+            SettingChanges { settings: set.settings.clone(), defaults: set.removed.clone(), inherited: Vec::new() };
         let changed = TopicDefaults {
             expirations: self.expirations.unwrap_or_default().changed(set.expirations.unwrap_or_default()),
             partitions: set.partitions.unwrap_or(self.partitions),
@@ -127,6 +129,9 @@ impl Catalogue {
         if settings.check_guarantees(given_or(replicas, self.replicas_default())).is_err() {
             leave_out(&mut settings, MIN_IN_SYNC);
         }
+        if self.level >= LEVEL_OF_INHERITANCE {
+            settings.note_defaults(&defaults.settings, &own);
+        }
         let partitions = given_or(create.partitions, defaults.partitions);
         CreateTopic { partitions, replicas, settings: Some(settings), ..create.clone() }
     }
@@ -176,7 +181,18 @@ mod tests {
             let create = CreateTopic { name: name.into(), settings: Some(settings(own)), ..CreateTopic::default() };
             apply(&mut catalogue, CommandBody::CreateTopic(create));
             let info = catalogue.topic_by_name(name).expect(name);
-            assert_eq!(info.settings, settings(&format!("{own} {gained}")), "{name}");
+            let inherited = info.settings.all_own().filter(|(setting, _)| info.settings.is_inherited(setting));
+            assert!(
+                inherited
+                    .map(|(it, value)| (it.name, value))
+                    .eq(settings(gained).all_own().map(|(it, value)| (it.name, value))),
+                "{name}"
+            );
+            let notes = SettingChanges {
+                defaults: dlog_core::inherited::SETTINGS.map(String::from).into(),
+                ..Default::default()
+            };
+            assert_eq!(info.settings.altered(&notes), Ok(settings(&format!("{own} {gained}"))), "{name}");
             assert_eq!((info.partitions, info.replicas), if gained.is_empty() { (1, 3) } else { (4, 2) }, "{name}");
         }
         let before = Vec::from_iter(catalogue.topics().cloned());

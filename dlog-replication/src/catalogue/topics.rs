@@ -342,7 +342,7 @@ impl Topics {
         let info = self.find(&alter.namespace, &alter.name, alter.topic)?;
         let settings = alter.settings.clone().unwrap_or_default();
         check_settings(&settings)?;
-        let wanted = SettingChanges { settings, defaults: alter.defaults.clone() };
+        let wanted = SettingChanges { settings, defaults: alter.defaults.clone(), inherited: alter.inherited.clone() };
         if wanted.is_empty() && alter.replicas == 0 {
             let message = "no setting to change was given; write --config key=value";
             return Err(Rejection::new(RejectionCode::InvalidArgument, message));

@@ -80,7 +80,7 @@ impl SetTopicDefaults {
         let replicas = count("replicas", REPLICAS_PER_PARTITION_MAX)?;
         let expirations = Expirations::requested(&mut normal)?;
         // One replica meets every guarantee. The catalogue checks them against the real number.
-        let SettingChanges { settings, defaults } = SettingChanges::requested(&normal, 1, crate::LEVEL)?;
+        let SettingChanges { settings, defaults, .. } = SettingChanges::requested(&normal, 1, crate::LEVEL)?;
         Ok(SetTopicDefaults { partitions, replicas, settings, removed: defaults, only_first: false, expirations })
     }
 }

@@ -16,6 +16,13 @@ impl TopicSettings {
         self.mirrors().is_some() && self.own_of_mirror().is_some_and(|own| !own.contains(name))
     }
 
+    /// Gives a mirror that has just been promoted the protection of its source.
+    pub(super) fn protect_if_promoted(&mut self, before: &TopicSettings) {
+        if before.mirrors().is_some() && self.promoted_from().is_some() && self.text(copy::PROTECTED) == Some("true") {
+            self.put(Setting::named(super::PROTECTED).expect("it is in the table"), Some("true".to_owned()));
+        }
+    }
+
     /// Keeps `mirror.own` true after `changes` have made these settings from `before`.
     ///
     /// Only a mirror names `mirror.source` together with `mirror.own`. It changes none of the
@@ -38,6 +45,7 @@ impl TopicSettings {
                 let chosen = changed.filter(|it| !it.is_of_mirror() && self.value(it) != before.value(it));
                 own.extend(chosen.map(|setting| setting.name));
                 reset.for_each(|setting| _ = own.remove(setting.name));
+                own.retain(|name| changes.inherited.iter().all(|inherited| inherited != name));
             }
         }
         let text = if own.is_empty() { NONE_OWN.to_owned() } else { Vec::from_iter(own).join(",") };

@@ -10,7 +10,7 @@ use crate::level::{LEVEL_OF_COPIES, LEVEL_OF_COPY_NOTES, LEVEL_OF_FNV, LEVEL_OF_
 use dlog_core::batch::TimestampType;
 use dlog_core::partitioner::Partitioner;
 use dlog_core::table::PARTITIONER;
-use dlog_core::{SizeClass, copy};
+use dlog_core::{SizeClass, copy, inherited};
 use prost::Message;
 use std::collections::BTreeMap;
 
@@ -62,6 +62,8 @@ impl Setting {
             None if self.name == PARTITIONER => LEVEL_OF_TABLES,
             None if self.name == super::PROTECTED => crate::level::LEVEL_OF_PROTECTION,
             None if self.name == copy::OWN => LEVEL_OF_COPY_NOTES,
+            None if self.name == copy::PROTECTED => crate::level::LEVEL_OF_MIRRORED_PROTECTION,
+            None if inherited::SETTINGS.contains(&self.name) => crate::level::LEVEL_OF_INHERITANCE,
             None if self.is_of_mirror() => LEVEL_OF_COPIES,
             None => LEVEL_OF_TEXTS,
         }
@@ -214,7 +216,10 @@ impl TopicSettings {
             Values::Policy => CleanupPolicy::of(&value).to_string(),
             _ => setting.values.beyond_limit(&value).filter(|limit| limit == UNLIMITED).unwrap_or(value),
         };
-        let is_met_anyway = setting.ignored == Some(SYNCED) || setting.name == MIN_IN_SYNC;
+        // Without the notes on inherited values, a restored topic has those as its own.
+        let is_met_anyway = setting.ignored == Some(SYNCED)
+            || setting.name == MIN_IN_SYNC
+            || inherited::SETTINGS.contains(&setting.name);
         if setting.level() > level && (is_met_anyway || same == setting.values.default_text()) {
             self.put(setting, None);
             return true;

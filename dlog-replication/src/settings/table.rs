@@ -4,11 +4,11 @@
 
 use super::values::{Number, Unit, Values};
 use super::{COMPRESSION, DISCARD, MIN_IN_SYNC, PROTECTED, REMOTE_STORAGE, SettingError};
-use dlog_core::copy;
 use dlog_core::limits::{
     BATCH_BYTES_DEFAULT, BATCH_BYTES_MAX, BATCH_BYTES_MIN, SEGMENT_BYTES_DEFAULT, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN,
 };
 use dlog_core::table::PARTITIONER;
+use dlog_core::{copy, inherited};
 
 /// One topic setting.
 #[derive(Clone, Copy, Debug)]
@@ -54,7 +54,7 @@ const PARTITIONERS: [(&str, &str); 4] =
 
 /// Those with an effect come first. The arguments of a number are its least value, its greatest
 /// value and its default.
-pub static SETTINGS: [Setting; 43] = [
+pub static SETTINGS: [Setting; 46] = [
     new("cleanup.policy", Values::Policy).field(6).broker("log.cleanup.policy"),
     new(COMPRESSION, Values::Word(&CODECS)).broker(COMPRESSION),
     size("max.batch.bytes", 0, INT, BATCH_BYTES_DEFAULT as i64)
@@ -92,6 +92,10 @@ pub static SETTINGS: [Setting; 43] = [
     new(copy::SOURCE, Values::Text(copy::NO_SOURCE)),
     switch(copy::PROMOTED, false),
     new(copy::OWN, Values::Text(copy::NONE_OWN)),
+    switch(copy::PROTECTED, false),
+    // The cluster's defaults.
+    new(inherited::VALUES, Values::Text(inherited::NONE)),
+    new(inherited::KEYS, Values::Text(inherited::NONE)),
     // Tiered storage.
     switch(REMOTE_STORAGE, false),
     size("local.retention.bytes", -2, LONG, -1)
@@ -184,9 +188,9 @@ impl Setting {
         ![DISCARD, PROTECTED].contains(&self.name) && !self.marks_kind()
     }
 
-    /// Whether it makes a topic a table or a mirror. Other topics don't list it.
+    /// Whether it makes a topic a table or a mirror, or says what it has inherited. Other topics don't list it.
     pub(crate) fn marks_kind(&self) -> bool {
-        self.name == PARTITIONER || self.is_of_mirror()
+        self.name == PARTITIONER || self.is_of_mirror() || inherited::SETTINGS.contains(&self.name)
     }
 
     /// Whether it describes a mirror.

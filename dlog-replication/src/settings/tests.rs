@@ -239,7 +239,11 @@ fn an_alteration_that_contradicts_itself_is_refused() {
     assert!(matches!(changes(&["max.batch.bytes=1MiB", "max.message.bytes="]), Err(SettingError::Twice { .. })));
     assert!(matches!(changes(&["retention="]), Err(SettingError::Unknown { .. })));
     // What came as bytes is checked again.
-    let both = SettingChanges { settings: parsed(&["retention.ms=7d"]), defaults: vec!["retention.ms".into()] };
+    let both = SettingChanges {
+        settings: parsed(&["retention.ms=7d"]),
+        defaults: vec!["retention.ms".into()],
+        inherited: vec![],
+    };
     assert!(matches!(TopicSettings::default().altered(&both), Err(SettingError::Twice { .. })));
     let unknown = SettingChanges { defaults: vec!["x".into()], ..SettingChanges::default() };
     assert!(matches!(TopicSettings::default().altered(&unknown), Err(SettingError::Unknown { .. })));

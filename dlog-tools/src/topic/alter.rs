@@ -19,8 +19,8 @@ pub struct AlterArgs {
     /// Names of the topics
     #[arg(value_name = "NAME", required = true)]
     names: Vec<TopicName>,
-    /// Topic setting to change; can be repeated. An empty value (KEY=) restores the default. Keys:
-    /// retention.bytes, retention.ms (counted from when a record was appended), retention.discard,
+    /// Topic setting to change; can be repeated. An empty value (KEY=) restores dlog's default, and
+    /// KEY=inherit the cluster's as of the topic's creation. Keys: retention.bytes, retention.ms (counted from when a record was appended), retention.discard,
     /// segment.bytes, segment.ms, max.batch.bytes, timestamp.type, cleanup.policy, kv.partitioner,
     /// protected, and all topic settings of Kafka
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]

@@ -7,6 +7,10 @@ import nodes
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic
 
+KEYS = ["retention.ms", "max.message.bytes"]
+# Kafka's numbers for the sources of a value.
+TOPIC, BROKERS = 1, 3
+
 
 def only(futures):
     [future] = futures.values()
@@ -44,3 +48,29 @@ class Defaults(unittest.TestCase):
         self.assertEqual(len(admin.list_topics("new", 60).topics["new"].partitions), 4)
         left = json.loads(nodes.dlog(cluster.servers, "cluster", "defaults", "-o", "json"))["config"]
         self.assertEqual(left, {"max.batch.bytes": "3000000", "partitions": "4"})
+
+    def test_inherited_values_outlast_declarative_tools_and_copies(self):
+        source, restored, mirrored = clusters = [nodes.Nodes(1) for _ in range(3)]
+        for cluster in clusters:
+            self.addCleanup(cluster.stop)
+        defaults = ["--config", "retention.ms=3d", "--config", "max.message.bytes=5000000"]
+        nodes.dlog(source.servers, "cluster", "defaults", *defaults)
+        own = ["--config", "max.message.bytes=3000000", "--config", "protected=true"]
+        nodes.dlog(source.servers, "topic", "create", "t", *own)
+        nodes.dlog(source.servers, "cluster", "backup", source.folder / "backup")
+        nodes.dlog(restored.servers, "cluster", "restore", source.folder / "backup")
+        nodes.dlog(mirrored.servers, "mirror", "run", "--once", "--source", source.servers)
+        nodes.dlog(mirrored.servers, "mirror", "promote", "--yes", "--source", source.servers)
+
+        for cluster in clusters:
+            admin = AdminClient({"bootstrap.servers": cluster.servers})
+
+            def found(admin=admin):
+                all_settings = only(admin.describe_configs([ConfigResource("topic", "t")]))
+                return [(all_settings[key].value, all_settings[key].source) for key in KEYS]
+
+            self.assertEqual(found(), [("259200000", BROKERS), ("3000000", TOPIC)])
+            only(admin.alter_configs([ConfigResource("topic", "t", {"segment.ms": "3600000"})]))
+            self.assertEqual(found(), [("259200000", BROKERS), ("5000000", BROKERS)])
+            described = json.loads(nodes.dlog(cluster.servers, "topic", "describe", "t", "-o", "json"))
+            self.assertEqual(described["config"]["protected"], "true")

@@ -43,12 +43,18 @@ pub async fn alter(
 
 /// Returns `None` if the request names only settings that this level has no need to store.
 fn to_command(info: &TopicInfo, level: u32, request: &AlterTopicRequest) -> Result<Option<AlterTopic>, ErrorDetail> {
-    let changes = SettingChanges::requested(&request.config, info.replicas, level).map_err(refuse_setting)?;
+    let changes = info.settings.changes(&request.config, info.replicas, level).map_err(refuse_setting)?;
     if changes.is_empty() && !request.config.is_empty() {
         return Ok(None);
     }
-    let SettingChanges { settings, defaults } = changes;
-    Ok(Some(AlterTopic { name: info.name.to_string(), settings: Some(settings), defaults, ..AlterTopic::default() }))
+    let SettingChanges { settings, defaults, inherited } = changes;
+    Ok(Some(AlterTopic {
+        name: info.name.to_string(),
+        settings: Some(settings),
+        defaults,
+        inherited,
+        ..AlterTopic::default()
+    }))
 }
 
 fn altered(outcome: CommandOutcome) -> Result<TopicId, ErrorDetail> {

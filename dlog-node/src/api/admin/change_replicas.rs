@@ -61,15 +61,16 @@ pub async fn change_replicas(
 
 fn to_command(topic: &TopicInfo, level: u32, request: &ChangeReplicasRequest) -> Result<CommandBody, ErrorDetail> {
     let replicas = request.replicas;
-    let changes = SettingChanges::requested(&request.config, replicas, level).map_err(refuse_setting)?;
+    let changes = topic.settings.changes(&request.config, replicas, level).map_err(refuse_setting)?;
     topic.settings.altered(&changes).map_err(refuse_setting)?.check_guarantees(replicas).map_err(|error| {
         let flags = format!("--replicas {replicas} --config {MIN_IN_SYNC}=");
         let both = text::command("dlog topic alter", &[topic.name.as_str()], &flags);
         invalid_argument(format!("a setting of the topic doesn't fit: {error}. `{both}` removes it in the same step"))
     })?;
-    let SettingChanges { settings, defaults } = changes;
+    let SettingChanges { settings, defaults, inherited } = changes;
     let (name, settings) = (topic.name.to_string(), Some(settings));
-    let alter = AlterTopic { name, topic: topic.topic.0, settings, defaults, replicas, ..AlterTopic::default() };
+    let alter =
+        AlterTopic { name, topic: topic.topic.0, settings, defaults, inherited, replicas, ..AlterTopic::default() };
     Ok(CommandBody::AlterTopic(alter))
 }
 

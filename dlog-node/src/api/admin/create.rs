@@ -9,11 +9,12 @@ use crate::cluster::report;
 use crate::state::context::NodeContext;
 use crate::state::view::ClusterView;
 use dlog_core::error::{ErrorCode, ErrorDetail};
+use dlog_core::inherited;
 use dlog_core::{LogId, TopicId, TopicName};
 use dlog_protocol::v1::{CreateTopicRequest, CreateTopicResponse, Placement};
 use dlog_replication::catalogue::{PartitionInfo, TopicInfo};
 use dlog_replication::command::{CreateTopic, NodeSet};
-use dlog_replication::level::LEVEL_OF_RANDOM_TOPICS;
+use dlog_replication::level::{LEVEL_OF_INHERITANCE, LEVEL_OF_RANDOM_TOPICS};
 use dlog_replication::settings::REMOTE_STORAGE;
 use dlog_replication::{Catalogue, CommandBody, CommandOutcome, TopicSettings};
 use std::sync::Arc;
@@ -95,6 +96,9 @@ fn prepare(catalogue: &Catalogue, caller: &Caller, NewTopic { request, assignmen
     let mut settings = parse(if whole.replicas == 0 { catalogue.replicas_default() } else { whole.replicas })?;
     if whole.settings.is_some_and(|whole| whole.remote_storage()) && !settings.remote_storage() {
         settings.set(REMOTE_STORAGE, "true").map_err(refuse_setting)?;
+        if catalogue.level() >= LEVEL_OF_INHERITANCE && !request.config.contains_key(inherited::KEYS) {
+            settings.set(inherited::KEYS, REMOTE_STORAGE).map_err(refuse_setting)?;
+        }
     }
     let create = CreateTopic {
         name: request.name,

@@ -11,7 +11,7 @@ use dlog_core::error::ErrorDetail;
 use dlog_core::{Offset, PartitionIndex, TimestampMs};
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{Deletion, DescribeDeletionRequest};
-use dlog_replication::{SettingChanges, TopicSettings};
+use dlog_replication::TopicSettings;
 use dlog_storage::log::retention::{RetentionLimits, forecast};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -30,8 +30,7 @@ pub async fn describe(
     let catalogue = context.catalogue();
     let topic = lookup::topic_for(caller, Operation::Describe, &catalogue, &TopicRef::try_from(request.topic)?)?;
     let log = lookup::partition(&catalogue, topic, PartitionIndex(request.partition))?.log;
-    let changes =
-        SettingChanges::requested(&request.config, topic.replicas, catalogue.level()).map_err(refuse_setting)?;
+    let changes = topic.settings.changes(&request.config, topic.replicas, catalogue.level()).map_err(refuse_setting)?;
     let after = topic.settings.altered(&changes).map_err(refuse_setting)?;
     let compacts = after.compacts_more_than(&topic.settings);
     if !compacts && !after.expires_more_than(&topic.settings) {

@@ -129,6 +129,32 @@ def describe(s):
         s.check(case, describe_configs("1", ["no.such"], kind))
 
 
+@scenario("DescribeConfigs", since=4, setup="secure")
+def inherited(s):
+    """The requests of Terraform's provider and of Strimzi's topic operator, where brokers have defaults."""
+    defaults = {"log.retention.ms": "259200000", "message.max.bytes": "5000000"}
+    keys, declared = ["retention.ms", "max.message.bytes"], {"segment.ms": "3600000"}
+    s.must(change_configs("", *((SET, key, value) for key, value in defaults.items()), kind=BROKER))
+    t = s.topic(configs=declared | {"max.message.bytes": "3000000"})
+
+    def check(case):
+        s.check(case, describe_configs(t.name, keys), values_and_sources)
+
+    check("created")
+    s.must(alter_configs(t.name, list(declared.items())))
+    check("applied by Terraform")
+    s.must(change_configs(t.name, (SET, "retention.ms", defaults["log.retention.ms"])))
+    check("set to the same value")
+    s.must(change_configs(t.name, *((DELETE, key, None) for key in own(s, t) if key not in declared)))
+    check("reconciled by Strimzi")
+    s.note("its own", own(s, t))
+    s.must(change_configs("", *((DELETE, key, None) for key in defaults), kind=BROKER))
+
+
+def values_and_sources(answer):
+    return {config["Name"]: [config["Value"], config["ConfigSource"]] for config in answer["Results"][0]["Configs"]}
+
+
 def values_only(answer):
     return {config["Name"]: config["Value"] for config in answer["Results"][0]["Configs"]}
 
