@@ -69,8 +69,9 @@ pub fn of_source(settings: &[SourceSetting]) -> Config {
             "segment.bytes" | "segment.ms" if *origin == Origin::Broker && !is_of_dlog(settings) => String::new(),
             COMPRESSION if value == "producer" => String::new(),
             POLICY if value.is_empty() => "none".to_owned(),
-            // Redpanda's way to say that tombstones stay.
-            "delete.retention.ms" if value == "-1" => i64::MAX.to_string(),
+            // These are Redpanda's spellings.
+            COMPRESSION if value == "none" => "uncompressed".to_owned(),
+            "delete.retention.ms" | "segment.ms" if value == "-1" => i64::MAX.to_string(),
             _ => value.clone(),
         };
         Some((Setting::named(name).ok()?.name.to_owned(), value))
@@ -190,4 +191,21 @@ fn contradictions(settings: &TopicSettings) -> impl Iterator<Item = &'static str
         (REMOTE_STORAGE, settings.remote_storage() && (policy.compacts() || (settings.discards_new() && can_be_full))),
     ];
     all.into_iter().filter_map(|(key, contradicts)| contradicts.then_some(key))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn redpandas_spellings_are_taken() {
+        for (name, value, expected) in [
+            (COMPRESSION, "none", "uncompressed"),
+            ("delete.retention.ms", "-1", "9223372036854775807"),
+            ("segment.ms", "-1", "unlimited"),
+        ] {
+            let config = of_source(&[SourceSetting { name: name.into(), value: value.into(), origin: Origin::Topic }]);
+            assert_eq!(normal(name, &config[name]), Ok((name.to_owned(), expected.to_owned())));
+        }
+    }
 }

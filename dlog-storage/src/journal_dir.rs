@@ -50,6 +50,27 @@ impl<D: Disk> JournalDirs<'_, D> {
         self.refuse_copy(&own).map(|()| own.other)
     }
 
+    /// Checks, for a data directory that is empty, that no node has its journals at `wanted`.
+    ///
+    /// # Errors
+    /// [`StorageError::NeedsOperator`] if one has; the disk's errors.
+    pub fn check_new(&self, wanted: &Place) -> Result<(), StorageError> {
+        let Some(found) = self.stamp_at(wanted)? else { return Ok(()) };
+        let (journals, owner) = (self.path(wanted), self.path(&found.other));
+        let detail = if owner == self.data_dir {
+            format!(
+                "the data directory is empty, but {journals} has its journal: is its volume mounted? Keep the journal, \
+                 which the data needs. Empty it only if the data is lost for good"
+            )
+        } else {
+            format!(
+                "the data directory is empty, but {journals} has the journal of {owner}: correct --data-dir, or give \
+                 --journal-dir an empty folder"
+            )
+        };
+        self.refuse(&Place::DataDir, detail)
+    }
+
     /// Brings the journals to `wanted`, which must exist, and stamps them with this boot. The shards
     /// must be closed.
     ///

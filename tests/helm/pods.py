@@ -75,8 +75,8 @@ class Pods:
                 shutil.copyfile(self.secrets[source["secret"]["name"]] / item["key"], file)
                 file.chmod(volume["projected"]["defaultMode"])
 
-    def prepare(self, name: str, workload: Object) -> tuple[list[str], dict[str, str]]:
-        """Mounts a pod's volumes, and returns its command line and its environment."""
+    def prepare(self, name: str, workload: Object, line: str = "") -> tuple[list[str], dict[str, str]]:
+        """Mounts a pod's volumes, and returns its command line, or else this one, and its environment."""
         pod = workload["template"]["spec"]
         [container] = pod["containers"]
         volumes = {volume["name"]: volume for volume in pod.get("volumes", [])}
@@ -104,7 +104,14 @@ class Pods:
         for variable in container["env"]:
             field = variable.get("valueFrom", {}).get("fieldRef", {}).get("fieldPath")
             environment[variable["name"]] = fields[field] if field else expand(variable["value"])
-        return [expand(word) for word in container["command"] + container.get("args", [])], environment
+        words = line.split() or container["command"] + container.get("args", [])
+        return [expand(word) for word in words], environment
+
+    def execute(self, ordinal: int, line: str) -> None:
+        """Runs dlog as `kubectl exec` would in a node's pod."""
+        command, environment = self.prepare(f"dlog-{ordinal}", self.spec, line)
+        ran = subprocess.run(command, executable=DLOG, env=environment, capture_output=True, timeout=DEADLINE)
+        assert ran.returncode == 0, ran.stderr.decode()
 
     def start(self, ordinal: int, workload: str = "StatefulSet/dlog") -> None:
         command, environment = self.prepare(f"dlog-{ordinal}", self.objects[workload]["spec"])

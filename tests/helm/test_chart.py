@@ -186,6 +186,27 @@ class Running(unittest.TestCase):
         self.admin("cluster", "health", "--wait")
         self.assertEqual(self.admin("consume", "orders", "--node", "dlog-1"), "hello\n")
 
+    def test_a_lost_majority_is_recovered_in_maintenance(self) -> None:
+        values = {"insecure": True, "settings.shards": 1, "persistence.journalSize": "2Gi"}
+        self.install(values)
+        pods = self.pods
+        self.form_and_write()
+        pods.kill_all()
+        pods.delete_volume(1)
+        pods.delete_volume(2)
+
+        pods.objects = render({**values, "initialNodes": 0, "maintenance": True})
+        self.assertNotIn("livenessProbe", pods.container)
+        self.assertEqual((pods.container["command"][0], pods.container.get("args")), ("sh", None))
+        pods.execute(0, "dlog recover --data-dir /var/lib/dlog/data --accept-loss --yes")
+
+        pods.objects = render({**values, "initialNodes": 0})
+        for ordinal in range(3):
+            pods.start(ordinal)
+        pods.wait_until_ready()
+        self.admin("cluster", "health", "--wait")
+        self.assertEqual(self.admin("consume", "orders", "--node", "dlog-2"), "hello\n")
+
     def test_nodes_share_a_folder_as_their_store(self) -> None:
         tier = {"tier.url": "file:///mnt/history", "tier.existingClaim": "history"}
         self.install({"insecure": True, "persistence.journalSize": "2Gi", **tier})

@@ -15,6 +15,10 @@ replicas: 3
 # nodes. Set it to 0 once the cluster exists, so that a pod with an empty volume always joins.
 initialNodes: 3
 
+# Pods that start from now on have their volumes and run no node, so that `dlog recover`, `dlog verify`
+# and `dlog cluster backup --data-dir` can run in them. See docs/operating/disasters.md.
+maintenance: false
+
 # Run without TLS and authentication. Anyone who can reach the pods may then do everything.
 insecure: false
 

@@ -50,7 +50,8 @@ impl ClientArgs {
     /// # Errors
     /// As [`Client::lazy`].
     pub fn lazy(options: ClientOptions, login: Option<Login>) -> Result<Client, dlog_client::Error> {
-        Client::routed(options, login, LocalNode::find().map(LocalNode::into_router))
+        let router = LocalNode::find().map(|node| node.into_router(&options.servers));
+        Client::routed(options, login, router)
     }
 
     /// Reads the login file, if one is given.

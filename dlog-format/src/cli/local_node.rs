@@ -18,6 +18,10 @@ pub struct LocalNode {
     pub advertised: Vec<String>,
 }
 
+fn is_dev() -> bool {
+    std::env::var("DLOG_DEV").is_ok_and(|value| units::switch(&value) == Ok(true))
+}
+
 impl LocalNode {
     /// `None` if this process has no variable that shows a node.
     pub fn find() -> Option<LocalNode> {
@@ -25,8 +29,7 @@ impl LocalNode {
         let noted = |dir: String| serde_json::from_slice(&std::fs::read(Path::new(&dir).join(DEV_FILE)).ok()?).ok();
         // The file also knows the node's flags.
         variable("DLOG_DATA_DIR").and_then(noted).or_else(|| {
-            let is_dev = variable("DLOG_DEV").is_some_and(|value| units::switch(&value) == Ok(true));
-            let listen = variable("DLOG_LISTEN").or_else(|| is_dev.then(|| DEV_LISTEN.to_owned()))?;
+            let listen = variable("DLOG_LISTEN").or_else(|| is_dev().then(|| DEV_LISTEN.to_owned()))?;
             LocalNode::of(&listen, &variable("DLOG_ADVERTISE").unwrap_or_default())
         })
     }
@@ -39,8 +42,12 @@ impl LocalNode {
         Some(LocalNode { address, advertised: advertised.collect() })
     }
 
-    pub fn into_router(self) -> Router {
-        Router::new(move |to| std::future::ready(if self.advertised.contains(&to) { self.address.clone() } else { to }))
+    /// The router of a client that begins at these `servers`.
+    pub fn into_router(self, servers: &[String]) -> Router {
+        // A node with --dev is alone, so whatever it advertises means itself. Its flags may not be known.
+        let is_only_node = is_dev() && servers == [self.address.clone()];
+        let is_meant = move |node: &LocalNode, to: &String| is_only_node || node.advertised.contains(to);
+        Router::new(move |to| std::future::ready(if is_meant(&self, &to) { self.address.clone() } else { to }))
     }
 }
 

@@ -4,7 +4,7 @@
 use crate::base::config::NodeConfig;
 use crate::base::errors::StartError;
 use crate::base::random::random_seed;
-use crate::base::version;
+use crate::base::{journal_dir, version};
 use crate::cluster::bootstrap::{self, BootstrapState};
 use crate::cluster::joining;
 use crate::cluster::readiness::Readiness;
@@ -134,6 +134,9 @@ fn draw(config: &NodeConfig, disk: &OsDisk) -> anyhow::Result<Identity> {
     directory[..8].copy_from_slice(&high);
     directory[8..].copy_from_slice(&low);
     let identity = Identity::new(&config.name, config.shards, DirectoryId(directory));
+    let journals = journal_dir::place(&config.data_dir, config.journal_dir.as_deref())?;
+    journal_dir::with_dirs(&config.data_dir, &identity, |dirs| dirs.check_new(&journals))
+        .map_err(|error| StartError::needs_operator(error.to_string()))?;
     // The identity is synced before any other node learns it. Otherwise a crash could take it back,
     // and this node would count twice.
     identity::save(disk, "", &identity)?;

@@ -73,6 +73,10 @@ spec:
         - name: dlog
           image: {{ include "dlog.image" . }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
+          {{- if .Values.maintenance }}
+          # As process 1, sleep itself would ignore SIGTERM.
+          command: [sh, -c, "trap exit TERM; sleep infinity & wait"]
+          {{- else }}
           command: [dlog]
           args:
             - serve
@@ -103,6 +107,7 @@ spec:
             - --tier-rate={{ $tier.rate }}
             - --tier-delete-delay={{ $tier.deleteDelay }}
             {{- end }}
+          {{- end }}
           {{- with $tier.existingSecret }}
           envFrom:
             - secretRef: {name: {{ quote . }}}
@@ -119,11 +124,13 @@ spec:
             - {name: client, containerPort: 7411}
             - {name: peer, containerPort: 7412}
             - {name: ops, containerPort: 7413}
+          {{- if not .Values.maintenance }}
           # /livez answers during recovery and while the node waits, so no startup probe is needed.
           livenessProbe:
             httpGet: {path: /livez, port: ops}
             timeoutSeconds: 5
             failureThreshold: 6
+          {{- end }}
           readinessProbe:
             httpGet: {path: /readyz, port: ops}
             periodSeconds: 5

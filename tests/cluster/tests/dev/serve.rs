@@ -52,3 +52,17 @@ fn declared_topics_of_a_new_cluster_have_all_replicas() {
     assert_eq!(topics(cluster.dlog([""; 0])), json!([["orders", 2, 3]]));
     cluster.finish();
 }
+
+#[test]
+fn a_command_beside_the_node_needs_no_word_of_its_mapped_port() {
+    let turn = Turn::take("serve-dev-mapped");
+    let mut node = Node::new(NodeOptions::new(turn.dir(), "n1"));
+    let address = node.options().client_address();
+    node.set_flags(&["--dev", "--advertise", "localhost:1"]);
+    node.start();
+    node.wait_ready();
+    let inside = |line: &str| Verb::new("", line.split_whitespace()).env("DLOG_DEV", "1").env("DLOG_LISTEN", &address);
+    inside("produce t").stdin("one").ok();
+    assert_eq!(inside("consume t").ok().text(), "one\n");
+    node.kill();
+}

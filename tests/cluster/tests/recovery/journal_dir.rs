@@ -86,6 +86,26 @@ fn a_wrong_journal_stops_the_start_and_the_right_one_is_recovered() {
 }
 
 #[test]
+fn a_data_volume_that_is_not_mounted_is_named_and_costs_nothing() {
+    let turn = Turn::take("journal-unmounted");
+    let mut cluster =
+        Cluster::start_with(&turn, 1, &[&format!("--journal-dir={}", turn.dir().join("journals").display())]);
+    cluster.create_topic("t", 1, &[]);
+    put(&cluster, "t", "acknowledged");
+    kill_all(&mut cluster);
+    let (data, volume) = (cluster.data_dir(0).to_owned(), turn.dir().join("volume"));
+    std::fs::rename(&data, &volume).expect("our own");
+    cluster.nodes[0].start();
+    let (code, said) = (cluster.nodes[0].wait_end(), cluster.nodes[0].stderr());
+    assert!(code == 12 && said.contains("is its volume mounted?") && !said.contains("keep this directory"), "{said}");
+    assert_eq!(files(&data), [data.join("lock")]);
+
+    std::fs::remove_dir_all(&data).and_then(|()| std::fs::rename(volume, data)).expect("our own");
+    cluster.restart(0);
+    assert_eq!(values(&cluster, "t"), ["acknowledged"]);
+}
+
+#[test]
 fn a_small_journal_disk_and_a_stuck_data_disk_are_reported() {
     const TEST: &str = "recovery::journal_dir::a_small_journal_disk_and_a_stuck_data_disk_are_reported";
     if !hosts::enter(TEST) {
