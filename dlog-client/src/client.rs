@@ -344,7 +344,7 @@ impl Client {
             }
             Err(_) => {
                 self.connections().avoid(address);
-                let message = format!("{address} gave no answer within {within:?}");
+                let message = format!("{address} gave no answer in time");
                 Err(Error::new(ErrorDetail::unknown(ErrorCode::Timeout, Stage::Connection, message)))
             }
         }

@@ -20,12 +20,14 @@ pub struct Error {
     detail: Arc<ErrorDetail>,
     cause: Option<Arc<Error>>,
     unverified: Option<Arc<Unverified>>,
+    /// Whether this is the last attempt of a timeout, which says where it failed and what was applied.
+    is_cause: bool,
 }
 
 impl Error {
     /// Wraps the details of an error, such as one that a node returned to a direct gRPC call.
     pub fn new(detail: ErrorDetail) -> Error {
-        Error { detail: Arc::new(detail), cause: None, unverified: None }
+        Error { detail: Arc::new(detail), cause: None, unverified: None, is_cause: false }
     }
 
     /// An error that the client itself found. The request was not applied.
@@ -48,7 +50,7 @@ impl Error {
         let stage = last.as_ref().map_or(Stage::Client, Error::stage);
         let mut detail = ErrorDetail::new(ErrorCode::Timeout, stage, outcome, message);
         detail.node = last.as_ref().and_then(|last| last.detail.node.clone());
-        Error { detail: Arc::new(detail), cause: last.map(Arc::new), unverified: None }
+        Error { cause: last.map(|last| Arc::new(Error { is_cause: true, ..last })), ..Error::new(detail) }
     }
 
     /// This timeout of `what`, given that an attempt before it may have been applied.
@@ -169,6 +171,9 @@ impl From<Unverified> for Error {
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.is_cause {
+            return write!(f, "{} ({})", self.detail.message, self.detail.name());
+        }
         fmt::Display::fmt(&self.detail, f)
     }
 }
@@ -188,13 +193,13 @@ mod tests {
     fn a_timeout_keeps_what_it_met_last() {
         let last =
             Error::new(ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Replication, "no leader").with_node("n2"));
-        let error = Error::timeout(Outcome::Unknown, "the append", Some(last.clone()));
+        let error = Error::timeout(Outcome::Unknown, "the append", Some(last));
         assert_eq!(
             (error.code(), error.outcome(), error.stage()),
             (ErrorCode::Timeout, Outcome::Unknown, Stage::Replication)
         );
         assert_eq!(error.node(), Some("n2"));
-        assert_eq!(error.source().expect("a cause").to_string(), last.to_string());
+        assert_eq!(error.source().expect("a cause").to_string(), "no leader (no_leader)", "one outcome is told");
         assert_eq!(error.hint(), Some("see `dlog cluster health`"));
         assert_eq!(error.of_read().outcome(), Outcome::Rejected);
     }

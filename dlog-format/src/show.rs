@@ -7,6 +7,7 @@
 pub mod cluster;
 pub mod compaction;
 pub mod group;
+pub mod health;
 pub mod id;
 pub mod kv;
 pub mod log;

@@ -70,6 +70,9 @@ pub struct HealthArgs {
     /// Wait until the cluster is healthy, for at most --timeout (10m by default)
     #[arg(long)]
     wait: bool,
+    /// List every reason, and not one line for each kind
+    #[arg(short, long)]
+    verbose: bool,
     #[command(flatten)]
     client: ClientArgs,
     #[command(flatten)]
@@ -123,8 +126,10 @@ async fn health(args: HealthArgs) -> anyhow::Result<Exit> {
     };
     if args.output.is_json() {
         out::json(&show::cluster::health_json(&health))?;
+    } else if args.verbose {
+        out::print(&show::health::verbose(&health))?;
     } else {
-        out::print(&show::cluster::health_text(&health))?;
+        out::print(&show::health::summary(&health))?;
     }
     if !health.healthy {
         return Ok(Exit::Unhealthy);

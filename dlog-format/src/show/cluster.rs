@@ -1,4 +1,4 @@
-//! Health, status and nodes as text and as JSON.
+//! Health as JSON, and status and nodes as text and as JSON.
 
 use crate::show::node::NodeJson;
 use crate::show::{table, to_value};
@@ -112,21 +112,8 @@ pub fn health_json(health: &HealthResponse) -> Value {
 }
 
 /// All reasons of a healthy cluster are warnings. Servers of older versions don't mark them.
-fn is_warning(health: &HealthResponse, reason: &HealthReason) -> bool {
+pub(super) fn is_warning(health: &HealthResponse, reason: &HealthReason) -> bool {
     health.healthy || reason.warning
-}
-
-/// `cluster health` as text.
-pub fn health_text(health: &HealthResponse) -> String {
-    let mut text = if health.healthy { "HEALTHY\n" } else { "UNHEALTHY\n" }.to_string();
-    for reason in &health.reasons {
-        let label = if is_warning(health, reason) { "WARNING" } else { "REASON" };
-        text.push_str(&format!("{label} {} {}: {}\n", reason.code, escape(&reason.subject), escape(&reason.detail)));
-        if !reason.next.is_empty() {
-            text.push_str(&format!("  next: {}\n", escape(&reason.next)));
-        }
-    }
-    text
 }
 
 fn cluster_id(bytes: &[u8]) -> String {
@@ -235,14 +222,8 @@ mod tests {
     }
 
     #[test]
-    fn health_names_each_reason() {
-        assert_eq!(health_text(&health()), "UNHEALTHY\nREASON node_down n3: does not answer\n  next: start it\n");
-        let mut well = HealthResponse { healthy: true, ..health() };
-        well.reasons[0].code = "insecure".into();
-        assert!(health_text(&well).starts_with("HEALTHY\nWARNING insecure n3: "));
-        assert_eq!(health_json(&well)["reasons"][0]["warning"], true);
-        well.reasons.clear();
-        assert_eq!(health_text(&well), "HEALTHY\n");
+    fn a_reason_of_a_healthy_cluster_is_a_warning() {
+        assert_eq!(health_json(&HealthResponse { healthy: true, ..health() })["reasons"][0]["warning"], true);
     }
 
     #[test]

@@ -113,7 +113,7 @@ fn what_one_replica_alone_had_is_told_as_lost() {
     let ran = cluster.dlog(["consume", ALONE, "--timeout", "5s"]).run();
     assert!(ran.code == Some(1) && ran.to_string().contains("corrupt_data"), "{ran}");
     let health = wait::until("health says so", wait::LONG, || {
-        let ran = cluster.dlog(["cluster", "health"]).run();
+        let ran = cluster.dlog(["cluster", "health", "--verbose"]).run();
         (ran.code == Some(10) && ran.to_string().contains("no other replica has them")).then_some(ran)
     });
     assert!(health.to_string().contains("replica_damaged") && health.to_string().contains(ALONE), "{health}");

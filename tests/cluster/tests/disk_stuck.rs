@@ -42,7 +42,7 @@ fn of_a_leader_moves_leadership_and_comes_back() {
     let other = wait::until("another leads", wait::LONG, || Some(cluster.leader_of(TOPIC, 0)).filter(|n| *n != name));
     cluster.dlog(["produce", TOPIC, "--timeout", "60s"]).stdin("later\n").ok();
     wait::until_ok("health names the stuck disk", wait::LONG, || {
-        let ran = cluster.dlog(["cluster", "health"]).run();
+        let ran = cluster.dlog(["cluster", "health", "--verbose"]).run();
         let said = ran.text().contains("disk_stuck") && ran.text().contains(&name);
         if said && ran.code == Some(10) { Ok(()) } else { Err(ran.to_string()) }
     });

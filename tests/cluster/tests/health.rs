@@ -43,6 +43,26 @@ fn warns_of_what_clients_and_disks_will_meet() {
 }
 
 #[test]
+fn a_dead_node_fits_on_one_screen() {
+    let turn = Turn::take("health-one-screen");
+    let mut cluster = Cluster::start(&turn, 3);
+    cluster.create_topic("t", 30, &[]);
+    cluster.nodes[2].kill();
+    let ran = wait::until_ok("the other nodes lead everything", wait::LONG, || {
+        let ran = cluster.dlog(["cluster", "health"]).run();
+        let is_settled = ran.text().starts_with("UNHEALTHY\nWrites go on; one more failure may stop them.\n");
+        if is_settled && ran.text().contains("node_down n3") { Ok(ran) } else { Err(ran.to_string()) }
+    });
+    // A busy machine may add warnings of its own.
+    assert!(ran.text().lines().filter(|line| !line.starts_with("WARNING")).count() <= 6, "{ran}");
+    assert!(ran.code == Some(10) && ran.text().contains("REASON under_replicated t/"), "{ran}");
+    let verbose = cluster.dlog(["cluster", "health", "--verbose"]).run().expect_code(10);
+    assert!(verbose.text().lines().count() > 40, "{verbose}");
+    cluster.restart(2);
+    cluster.finish();
+}
+
+#[test]
 fn warns_of_a_slow_disk() {
     let turn = Turn::take("health-slow-disk");
     let mut cluster = Cluster::start(&turn, 1);

@@ -131,7 +131,7 @@ impl Year {
     /// Sums over all nodes, but for the bytes.
     fn costs(&mut self) -> [(&'static str, u64); 5] {
         let bytes = costs::bytes_per_record(&mut self.cluster, 12);
-        let (health, nodes) = (self.rows("cluster health") + 1, &mut self.cluster.nodes);
+        let (health, nodes) = (self.rows("cluster health --verbose") + 1, &mut self.cluster.nodes);
         [
             ("bytes of memory", nodes.iter_mut().map(|node| Memory::of(node.process().pid()).resident).sum()),
             ("files", nodes.iter().map(|node| files_below(&node.options().data_dir).len() as u64).sum()),

@@ -215,7 +215,7 @@ impl Cell<'_> {
         wait::until_ok("the cluster is healthy", wait::LONG, || {
             // Damage in old records shows when they are read.
             let read = self.cluster.dlog(["consume", "t", "--timeout", "1s"]).run();
-            let health = self.cluster.dlog(["cluster", "health", "--timeout", "5s"]).run();
+            let health = self.cluster.dlog(["cluster", "health", "--verbose", "--timeout", "5s"]).run();
             let is_alone = self.cluster.nodes.len() == 1;
             if health.code == Some(0) && (read.code == Some(0) || self.ways.contains(&"backup --data-dir")) {
                 return Ok(());

@@ -141,7 +141,7 @@ fn the_only_copy_is_damaged_in_a_topic_on_three_nodes() {
     flip(in_segment(cluster.data_dir(holder), &all.remove(1)));
     cluster.restart(holder);
     wait::until("health gives the advice", wait::LONG, || {
-        cluster.dlog(["cluster", "health"]).run().text().contains("also for each other node").then_some(())
+        cluster.dlog(["cluster", "health", "--verbose"]).run().text().contains("also for each other node").then_some(())
     });
     for node in 0..3 {
         let saved = back_up(&cluster, &copy, &format!("--node n{} --topic t --with-unconfirmed", node + 1));

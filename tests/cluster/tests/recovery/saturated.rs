@@ -72,7 +72,7 @@ fn health_names_the_cures_and_the_last_release_starts_after_a_kill() {
     cluster.restart(0);
     let is_reported = |cluster: &Cluster| {
         Scrape::of(&cluster.nodes[0]).sum("dlog_disk_limited", "") > 0.0
-            && cluster.dlog(["cluster", "health"]).run().text().contains("--journal-dir")
+            && cluster.dlog(["cluster", "health", "--verbose"]).run().text().contains("--journal-dir")
     };
     crash(&mut cluster, is_reported, |cluster| cluster.nodes[0].set_binary(&old));
     cluster.finish();

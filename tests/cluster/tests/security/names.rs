@@ -81,7 +81,7 @@ fn a_pasted_command_reaches_the_group_that_it_names() {
     secured.dlog("topic trim t --to 2 --yes").ok();
     let health = wait::until_ok("health warns of each group", wait::LONG, || {
         secured.dlog("group list").ok();
-        let health = secured.dlog("cluster health").ok().text().to_owned();
+        let health = secured.dlog("cluster health --verbose").ok().text().to_owned();
         if health.matches("group_lost_records").count() == groups.len() { Ok(health) } else { Err(health) }
     });
     assert_inert(&health);

@@ -94,7 +94,7 @@ fn a_bad_folder_leaves_the_old_certificates_in_use() {
     let secured = Secured::closed(&turn, 1);
     let health_says = |code, part: &str| {
         wait::until_ok(part, wait::LONG, || {
-            let ran = secured.dlog("cluster health").run().expect_codes(&[0, 10]);
+            let ran = secured.dlog("cluster health --verbose").run().expect_codes(&[0, 10]);
             if ran.code == Some(code) && ran.text().contains(part) { Ok(()) } else { Err(ran.to_string()) }
         });
     };

@@ -42,7 +42,7 @@ fn drain_and_undrain(cluster: &Cluster, producing: &mut Producing) {
     try_out(cluster, &["node", "drain", name]);
     cluster.dlog(["node", "drain", name, "--wait"]).ok().expect_says(&["leads nothing any more"]);
     assert!(!cluster.leaders(TOPIC).contains_key(name), "{name} is drained");
-    let health = cluster.dlog(["cluster", "health"]).ok();
+    let health = cluster.dlog(["cluster", "health", "--verbose"]).ok();
     assert!(health.text().contains(&format!("node_drained {name}")), "{health}");
     producing.wait_more(200);
     cluster.dlog(["node", "undrain", name, "--wait"]).ok();
@@ -113,7 +113,7 @@ fn nodes_are_drained_decommissioned_and_removed_under_load() {
     let beside = beside.expect("each node holds some").into_iter().find(|name| name != "n5").expect("three replicas");
     // Records are taken again before everybody has noticed the death.
     wait::until_ok("the death is noticed", wait::LONG, || {
-        let health = cluster.dlog(["cluster", "health"]).run();
+        let health = cluster.dlog(["cluster", "health", "--verbose"]).run();
         if health.text().contains("node_down n5") { Ok(()) } else { Err(health.to_string()) }
     });
     cluster.dlog(["node", "drain", &beside]).run().expect_code(UNSAFE).expect_says(&["could not accept writes"]);
