@@ -74,6 +74,15 @@ groups:
           summary: "The disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} free"
           runbook: docs/operating/runbook-storage.md#a-disk-is-full
 
+      - alert: DlogJournalDiskNearlyFull
+        expr: dlog_journal_disk_free_bytes < 268435456
+        for: 10m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "The journal's disk of {{ $labels.instance }} has {{ $value | humanize1024 }}B free"
+          runbook: docs/operating/journal-disk.md#the-journals-disk-is-full
+
       - alert: DlogDiskStuck
         expr: max by (instance) (dlog_disk_stuck) > 0
         labels:

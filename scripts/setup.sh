@@ -156,6 +156,11 @@ install_nginx() {
     apt_install nginx-light && "${as_root[@]}" update-rc.d nginx disable >&2
 }
 
+if [ "$(uname -s)" != Linux ]; then
+    say "dlog builds and runs only on Linux. Use a container or a virtual machine."
+    exit 1
+fi
+
 purpose=${1:---build}
 purpose=${purpose#--}
 case $purpose in

@@ -95,6 +95,7 @@ impl Connection {
         };
         match ended {
             Err(Fault::Refused(what)) => self.log_refused(&what, broker().as_ref()),
+            Err(Fault::LoginTimeout) if self.login.has_begun() => self.log_slow_login(broker().as_ref()),
             Err(why) => tracing::debug!(remote = ?self.info.remote, %why, "a Kafka client's connection has ended"),
         }
     }
@@ -109,6 +110,13 @@ impl Connection {
         if let Some(times) = times {
             let remote = self.info.remote;
             tracing::warn!(client, ?remote, times, "the connection was closed: the client asks for {what}");
+        }
+    }
+
+    fn log_slow_login(&self, broker: Option<&Broker>) {
+        if let Some(times) = broker.and_then(|broker| broker.context().warns("a slow login")) {
+            let (client, remote) = (self.session.client.as_str(), self.info.remote);
+            tracing::warn!(client, ?remote, times, "the connection was closed: its login took over {LOGIN_TIMEOUT:?}");
         }
     }
 
@@ -134,7 +142,7 @@ impl Connection {
             } else {
                 timeout_at(deadline, self.exchange(first.take(), broker, closing))
                     .await
-                    .map_err(|_| Fault::NoLogin)??;
+                    .map_err(|_| Fault::LoginTimeout)??;
             }
         }
     }

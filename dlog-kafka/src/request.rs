@@ -29,6 +29,9 @@ pub enum Fault {
     /// Authentication has failed, and the reason is logged.
     #[error("the client has no valid login")]
     NoLogin,
+    /// A client that needs a login has not finished it in time.
+    #[error("the client has not logged in within the timeout")]
+    LoginTimeout,
     #[error(transparent)]
     NoMemory(#[from] NoMemory),
     #[error(transparent)]

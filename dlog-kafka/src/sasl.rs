@@ -37,6 +37,11 @@ pub(super) struct Login {
 }
 
 impl Login {
+    /// Whether the client has chosen a mechanism.
+    pub(super) fn has_begun(&self) -> bool {
+        self.mechanism.is_some()
+    }
+
     pub(super) fn expects_bare_message(&self) -> bool {
         self.is_bare && self.expected.is_some()
     }

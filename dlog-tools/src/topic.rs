@@ -11,8 +11,9 @@ use super::each::{self, each};
 use super::{confirm, queue_losses};
 use anyhow::Context;
 use dlog_client::{Client, NewTopic};
-use dlog_core::TopicName;
 use dlog_core::limits::{PARTITIONS_PER_TOPIC_MAX, REPLICAS_PER_PARTITION_MAX};
+use dlog_core::text::escape;
+use dlog_core::{TopicName, inherited};
 use dlog_format::cli::args::{Confirm, ShowArgs};
 use dlog_format::cli::{ClientArgs, Output, runtime, similar};
 use dlog_format::exit::{Exit, ExitError};
@@ -167,16 +168,28 @@ async fn create_one(client: &Client, topic: NewTopic) -> anyhow::Result<()> {
         out::note(format!("nothing was changed; without --dry-run topic {name} would be created like this"));
         return Ok(());
     }
-    let replicas = answer.placements.first().map_or(0, |placement| placement.nodes.len());
-    out::note(match answer.created {
-        true => format!(
-            "created topic {name} (id {}), {} partitions, {replicas} replicas",
-            answer.topic_id,
-            answer.placements.len()
-        ),
-        false => format!("topic {name} exists (id {}); it was left as it is", answer.topic_id),
-    });
+    if !answer.created {
+        out::note(format!("topic {name} exists (id {}); it was left as it is", answer.topic_id));
+        return Ok(());
+    }
+    let replicas = replicas::count(answer.placements.first().map_or(0, |placement| placement.nodes.len() as u32));
+    let partitions = match answer.placements.len() {
+        1 => "1 partition".to_owned(),
+        count => format!("{count} partitions"),
+    };
+    out::note(format!("created topic {name} (id {}), {partitions}, {replicas}", answer.topic_id));
+    note_inherited(client, &name).await;
     Ok(())
+}
+
+/// The topic exists, so a failure here is none of the command.
+async fn note_inherited(client: &Client, name: &str) {
+    let Ok(topic) = client.admin().describe_topic(name).await else { return };
+    let settings = topic.config.iter().filter(|(key, _)| inherited::has(&topic.config, key));
+    let settings = Vec::from_iter(settings.map(|(key, value)| format!("{key}={}", escape(value))));
+    if !settings.is_empty() {
+        out::note(format!("from the cluster's defaults it has {}", settings.join(", ")));
+    }
 }
 
 async fn list(args: ShowArgs) -> anyhow::Result<Exit> {

@@ -81,11 +81,12 @@ pub fn next_command(code: ErrorCode) -> Option<&'static str> {
         | ErrorCode::Timeout
         | ErrorCode::DiskFull => "`dlog cluster health` says what is wrong and what helps",
         ErrorCode::Unavailable | ErrorCode::ShuttingDown => {
-            "`dlog cluster health -s HOST:PORT` with a node that runs; `dlog dev` starts a cluster to try things out"
+            "`dlog cluster health -s HOST:PORT` with a node that runs (`dlog serve --dev` is at localhost:9092); \
+             `dlog dev` starts a cluster to try things out"
         }
         ErrorCode::Overloaded => "try again a little later, or send more slowly",
         ErrorCode::BatchTooLarge => {
-            "`dlog topic describe NAME` shows max.batch.bytes; `dlog topic alter NAME --config max.batch.bytes=8MiB` raises it (at most to 16MiB)"
+            "`dlog topic describe NAME` shows max.batch.bytes; `dlog topic alter NAME --config max.batch.bytes=16MiB` raises it to the most"
         }
         ErrorCode::CorruptData => "stop the node that is named and run `dlog verify --data-dir DIR` on its data",
         ErrorCode::WrongCluster => {

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 /// What decides which records a topic takes and keeps. Of the three units of retention, Kafka uses the
 /// last that has a value.
-const KEYS: [&str; 13] = [
+const KEYS: [&str; 14] = [
     "num.partitions",
     "default.replication.factor",
     "log.retention.hours",
@@ -22,6 +22,7 @@ const KEYS: [&str; 13] = [
     "log.cleaner.min.cleanable.ratio",
     "log.message.timestamp.type",
     "message.max.bytes",
+    "compression.type",
 ];
 
 /// `None` if dlog's own defaults do the same.
@@ -64,5 +65,7 @@ mod tests {
         let (week, one_replica) = (("log.retention.hours", "168"), ("default.replication.factor", "1"));
         assert_eq!(of(&[week, one_replica]).as_deref(), Some("dlog cluster defaults --config retention.ms=604800000"));
         assert_eq!(of(&[week, ("log.retention.ms", "-1"), ("log.message.timestamp.type", "CreateTime")]), None);
+        assert_eq!(of(&[("compression.type", "producer")]), None);
+        assert!(of(&[("compression.type", "zstd")]).is_some_and(|line| line.ends_with("compression.type=zstd")));
     }
 }

@@ -9,6 +9,8 @@ use dlog_format::out;
 use serde_json::json;
 
 const EXPIRATIONS: [&str; 2] = ["offsets.retention.minutes", "producer.id.expiration.ms"];
+/// A shorter retention is most likely a number that has lost its unit.
+const SHORT_RETENTION_MS: u64 = 1000;
 
 #[derive(clap::Args, Debug)]
 pub struct DefaultsArgs {
@@ -39,6 +41,10 @@ pub async fn run(args: DefaultsArgs) -> anyhow::Result<Exit> {
             out::note("nothing was changed; without --dry-run, new topics would get these defaults");
         } else if is_for_topics {
             out::note("changed the defaults of new topics; existing ones keep their settings (`dlog topic alter`)");
+        }
+        let retention = changed.config.get("retention.ms").and_then(|ms| ms.parse::<u64>().ok());
+        if let Some(ms) = retention.filter(|ms| is_for_topics && *ms < SHORT_RETENTION_MS) {
+            out::note(format!("warning: retention.ms={ms} is less than a second; seven days are retention.ms=7d"));
         }
         for key in expirations {
             out::note(format!("{key} applies to the whole cluster, and time that has already passed counts"));

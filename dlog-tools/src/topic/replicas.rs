@@ -71,7 +71,7 @@ fn left(partitions: &[PartitionDescription], replicas: usize) -> Option<Remainin
     Some(Remaining { bytes, summary })
 }
 
-fn count(replicas: u32) -> String {
+pub(super) fn count(replicas: u32) -> String {
     if replicas == 1 { "1 replica".to_owned() } else { format!("{replicas} replicas") }
 }
 

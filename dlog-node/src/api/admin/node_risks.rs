@@ -45,8 +45,8 @@ pub(super) fn check_stop(catalogue: &Catalogue, view: &ClusterView, node: &NodeI
     match stopped.is_empty() {
         true => Ok(()),
         false => Err(refuse(format!(
-            "node {} can't be spared now: without it {} could not accept writes, because other nodes are down; start \
-             them first",
+            "node {} can't be spared now: without it {} could not accept writes, because other replicas are not in \
+             sync; start the nodes that are down, or wait for them (dlog cluster health --wait)",
             node.name,
             listed(stopped)
         ))),

@@ -36,10 +36,13 @@ impl Directory {
         if let Some(error) = &node.wrong_journal {
             bail!("{error}. If it is lost, save the records with `dlog cluster backup DIR --data-dir DATA`");
         }
-        if let [Ok(owner @ 1..), Ok(0)] =
-            [path.join("lock"), "/proc/self".into()].map(|it| it.metadata().map(|it| it.uid()))
+        if let [Ok((owner @ 1.., group)), Ok((0, _))] =
+            [path.join("lock"), "/proc/self".into()].map(|it| it.metadata().map(|it| (it.uid(), it.gid())))
         {
-            bail!("it belongs to user {owner}, whose node couldn't use the files of root; run this as that user");
+            bail!(
+                "it belongs to user {owner}, whose node couldn't use the files of root; run this as that user: \
+                 setpriv --reuid {owner} --regid {group} --clear-groups dlog recover …"
+            );
         }
         let identity = if is_frozen(path) {
             identity::load_file(&node.disk, "", FROZEN_FILE)

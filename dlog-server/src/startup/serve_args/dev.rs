@@ -1,8 +1,10 @@
 //! The defaults of `dlog serve --dev`. Every other setting overrides them.
 
 use super::ServeArgs;
+use super::network::{OPS_LISTEN, PEER_LISTEN};
 use anyhow::ensure;
 use dlog_format::cli::local_node::DEV_LISTEN;
+use std::net::TcpListener;
 
 impl ServeArgs {
     pub(super) fn is_dev(&self) -> bool {
@@ -23,10 +25,31 @@ impl ServeArgs {
         self.data_dir.get_or_insert_with(|| "dlog-data".into());
         self.cluster_name.get_or_insert_with(|| "dev".into());
         self.listen.get_or_insert_with(|| vec![DEV_LISTEN.into()]);
+        self.peer_listen = self.peer_listen.take().or_else(|| other_than_taken(PEER_LISTEN));
+        self.ops_listen = self.ops_listen.take().or_else(|| other_than_taken(OPS_LISTEN));
         self.shards.get_or_insert(1);
         for switch in [&mut self.insecure, &mut self.single, &mut self.auto_create_topics] {
             switch.get_or_insert(true);
         }
         Ok(())
+    }
+}
+
+/// A free address if `usual` is taken, so that a second broker needs only another `--listen`.
+fn other_than_taken(usual: &str) -> Option<String> {
+    TcpListener::bind(usual).err()?;
+    Some(TcpListener::bind("127.0.0.1:0").ok()?.local_addr().ok()?.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_taken_address_is_replaced() {
+        let other = TcpListener::bind("127.0.0.1:0").expect("a port");
+        let taken = other.local_addr().expect("an address").to_string();
+        assert!(other_than_taken(&taken).is_some_and(|free| free != taken));
+        assert_eq!(other_than_taken("127.0.0.1:0"), None);
     }
 }

@@ -10,6 +10,9 @@ use dlog_node::base::listen_on::{ListenOn, is_local};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, ToSocketAddrs};
 
+pub(super) const PEER_LISTEN: &str = "127.0.0.1:7412";
+pub(super) const OPS_LISTEN: &str = "127.0.0.1:7413";
+
 /// What Debian and Ubuntu write into `/etc/hosts` for a machine's own name.
 const OWN_NAME: Ipv4Addr = Ipv4Addr::new(127, 0, 1, 1);
 
@@ -32,8 +35,8 @@ impl Network {
             args.initial_cluster.as_deref().map(parse_initial_cluster).transpose()?.unwrap_or_default();
         let join = args.join.as_deref().map(parse_join).transpose()?.unwrap_or_default();
         let pairs = pair(args.listen.as_deref(), args.advertise.as_deref())?;
-        let peer = to_listen_on("--peer-listen", args.peer_listen.as_deref().unwrap_or("127.0.0.1:7412"))?;
-        let ops = to_listen_on("--ops-listen", args.ops_listen.as_deref().unwrap_or("127.0.0.1:7413"))?;
+        let peer = to_listen_on("--peer-listen", args.peer_listen.as_deref().unwrap_or(PEER_LISTEN))?;
+        let ops = to_listen_on("--ops-listen", args.ops_listen.as_deref().unwrap_or(OPS_LISTEN))?;
         check_protocol("--ops-listen", &ops, Err("it has no TLS; write HOST:PORT"))?;
         let mut others = initial_cluster.clone();
         let listed = args.name.as_ref().and_then(|name| others.remove(name));
