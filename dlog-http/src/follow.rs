@@ -6,6 +6,7 @@ use super::ends::Ends;
 use super::header;
 use super::page::{Page, Ranges, left};
 use super::problem::Problem;
+use super::recoveries::Recoveries;
 use super::response::{EVENTS, HttpResponse, HttpResult, LINES, Sink, Text, json_line};
 use super::routes::Call;
 use super::span::{BOOKMARK_PARTITIONS_MAX, Bookmark, Source, Span};
@@ -31,6 +32,8 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 pub const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(15);
 /// The header that announces the number of records in an export.
 const RECORDS: &str = "dlog-records";
+/// The header that tells of lost records before the start.
+const WARNING: &str = "dlog-warning";
 /// The last bytes of a record's line.
 const LINE_END: &str = "}\n";
 
@@ -99,13 +102,17 @@ async fn start(mut call: Call, options: ReadOptions, span: Span, form: Form) -> 
     if let Some(records) = announced {
         answer = answer.with(RECORDS, records);
     }
+    let warnings = Recoveries::find(&call, &ranges).await?.warnings(call.name(), &ranges);
+    if let Some(first) = warnings.first() {
+        answer = answer.with(WARNING, first);
+    }
     let closing = call.gateway.closing.clone();
     let mut stream = Stream { call, options: Arc::new(options), span, source, ranges, count };
     tokio::spawn(async move {
         let _permit = permit;
         let send = async {
             match form {
-                Form::Events => stream.send_events(&sink).await,
+                Form::Events => stream.send_events(&sink, &warnings).await,
                 Form::Lines { with_summary } => stream.send_lines(&sink, with_summary, announced).await,
             }
         };
@@ -201,7 +208,11 @@ impl Stream {
         Ok(())
     }
 
-    async fn send_events(&mut self, sink: &Sink) {
+    async fn send_events(&mut self, sink: &Sink, warnings: &[String]) {
+        // A browser's `EventSource` shows no headers.
+        if !warnings.is_empty() && !sink.send(format!("event: warning\ndata: {}\n", json_line(&warnings))).await {
+            return;
+        }
         let mut ends = Ends::of(&self.call, self.source.topic, &self.span.partitions);
         // A browser needs an id before it loses its connection, so the first is due at once.
         let (mut sent, mut extended_at) = (None, None);

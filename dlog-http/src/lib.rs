@@ -27,6 +27,7 @@ mod queues;
 mod read;
 mod recent;
 mod reconnect;
+mod recoveries;
 mod response;
 mod routes;
 mod search;

@@ -3,13 +3,13 @@
 use super::cursor::{ReadOptions, Shape};
 use super::page::{self, Page, left};
 use super::problem::Problem;
+use super::recoveries::Recoveries;
 use super::response::{BYTES, EVENTS, HttpResponse, HttpResult, JSON, LINES, json_line};
 use super::routes::Call;
 use super::span::{BOOKMARK_PARTITIONS_MAX, Span};
 use super::{accept, follow, search};
 use dlog_client::{ConsumerOptions, Filter, Selection};
 use dlog_core::error::ErrorCode;
-use dlog_core::recovery_gaps::{RecoveryGaps, lost_text};
 use dlog_format::records::doubts;
 use dlog_format::records::format::RecordJson;
 use dlog_format::records::range::{From, To};
@@ -99,12 +99,9 @@ pub async fn records(mut call: Call) -> HttpResult {
         warnings.extend(doubts::of_values(&call.caller.client, filter, reading).await);
     }
     let end_of = |ranges| source.bookmark(&call, ranges, |range| range.end);
-    let mut remaining = left(&rest);
-    for (partition, range) in all.iter().filter(|(_, range)| RecoveryGaps::may_end_in(range)) {
-        let gaps = call.admin().recovery_gaps(call.name(), *partition, range.clone()).await?;
-        warnings.extend(gaps.lost_before(range.start).map(|lost| lost_text(call.name(), *partition, &lost)));
-        remaining -= rest.get(partition).map_or(0, |rest| gaps.count_in(rest.clone()));
-    }
+    let recoveries = Recoveries::find(&call, &all).await?;
+    warnings.extend(recoveries.warnings(call.name(), &all));
+    let remaining = left(&rest) - recoveries.skipped(&rest);
     let frame = json_line(&PageJson {
         records: Vec::new(),
         next: if options.newest_first { end_of(&rest) } else { source.bookmark(&call, &rest, |range| range.start) },

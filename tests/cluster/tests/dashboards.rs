@@ -183,7 +183,7 @@ fn every_reason_of_health_is_explained() {
         "dlog-node/src/cluster/health_issues/fullness.rs",
         "dlog-node/src/cluster/health_issues/tier.rs",
         "dlog-node/src/cluster/queues.rs",
-        "dlog-node/src/state/lost_nodes.rs",
+        "dlog-node/src/cluster/lost_nodes.rs",
         "dlog-node/src/shard/disk_health.rs",
     ];
     for text in parts.chain(others.map(str::to_string)).map(|path| read(&path)) {

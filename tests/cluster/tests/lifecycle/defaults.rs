@@ -12,6 +12,8 @@ pub fn set_short_retention(life: &mut Life) {
     life.step("cluster defaults --config offsets.retention.minutes=90d".into());
     nodes::kill_all(life);
     life.step("topic create brief --timeout 60s".into());
+    life.step("topic alter brief --config retention.ms=1d".into());
+    life.step("topic alter brief --config retention.ms=inherit --yes".into());
     assert_eq!(life.cluster().describe("brief")["config"]["retention.ms"], "1");
     life.step("topic alter brief --config protected=true".into());
     life.admin("topic delete brief --yes").run().expect_code(11);

@@ -104,6 +104,13 @@ fn each_reader_knows_the_gap() {
     assert_eq!((&page["left"], &page["warnings"]), (&json!(2), &Value::Null), "{page}");
     let page = http.ask("GET /v1/topics/plain/records?from=4", "", "").json(200);
     assert!(page["records"][0]["offset"] == 2_000_000_000 && page["warnings"].to_string().contains(LOST), "{page}");
+    for (accept, from) in [("application/x-ndjson", 2), ("application/x-ndjson", 4), ("text/event-stream", 4)] {
+        let request = format!("GET /v1/topics/plain/records?from={from}&count=1");
+        let stream = Http::to(&cluster.nodes[0]).ask(&request, &format!("Accept: {accept}\r\n"), "");
+        let body = String::from_utf8_lossy(&stream.body);
+        assert_eq!(stream.header("dlog-warning").is_some_and(|text| text.contains(LOST)), from == 4);
+        assert!(body.contains("after") && body.contains(LOST) == (accept == "text/event-stream"), "{body}");
+    }
     assert_eq!(http.ask("GET /v1/topics/emptied/records", "", "").json(200)["records"][0]["value"], "after");
     let topics = http.ask("GET /v1/topics?prefix=plain", "", "").json(200);
     assert_eq!(topics["topics"][0]["records"], 3, "{topics}");
