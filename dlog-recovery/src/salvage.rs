@@ -92,6 +92,11 @@ impl Salvage {
         if self.with_unconfirmed { self.ends.log_end } else { self.confirmed() }
     }
 
+    /// Compaction has removed no record from this offset on.
+    pub fn compacted_end(&self) -> Offset {
+        self.chunks.iter().map(|chunk| chunk.offsets.end).max().unwrap_or_default()
+    }
+
     /// Takes the next intact frame of the first pass.
     pub fn take(&mut self, at: FrameAt<'_>) {
         let frame = at.frame;

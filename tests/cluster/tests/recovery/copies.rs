@@ -110,14 +110,23 @@ fn a_move_and_transactions_over_several_nodes_are_interrupted() {
     open.send("t", 1, &["left open"]);
     std::mem::forget(open);
     [0, 3].into_iter().for_each(|node| drop(in_segment(cluster.data_dir(node), "left open")));
-    // The new replica can't catch up, so the move stays under way.
-    cluster.nodes[3].pause();
-    run(&cluster, "partition move t/0 --replicas n1,n2,n4");
-    cluster.wait_reason("move_stuck");
+    wait::until("the new replica's node stops before the move ends", wait::LONG, || {
+        run(&cluster, "partition move t/0 --replicas n1,n2,n4");
+        cluster.nodes[3].pause();
+        let health = cluster.dlog(["cluster", "health", "--verbose"]).run();
+        if ["move_stuck t/0", "move_under_way t/0"].iter().any(|reason| health.text().contains(reason)) {
+            return Some(());
+        }
+        cluster.nodes[3].resume();
+        cluster.wait_healthy();
+        run(&cluster, "partition move t/0 --replicas n1,n2,n3 --wait");
+        None
+    });
     kill_all(&mut cluster);
 
     let plan = recover(&cluster, &[0, 3], "").expect_code(0).json();
-    assert_eq!([planned(&plan, "t/0"), planned(&plan, "t/1")], [json!(["force", ["n1"]]), json!(["force", ["n4"]])]);
+    // The new replica of t/0 stays if it has got everything.
+    assert_eq!((&planned(&plan, "t/0")[1][0], planned(&plan, "t/1")), (&json!("n1"), json!(["force", ["n4"]])));
     start(&mut cluster, &[0, 3]);
     let mut writer = Writer::new(&cluster, "id");
     let mut after = writer.open("t", 0, &["after"]);

@@ -113,7 +113,7 @@ fn each_reader_knows_the_gap() {
     }
     assert_eq!(http.ask("GET /v1/topics/emptied/records", "", "").json(200)["records"][0]["value"], "after");
     let topics = http.ask("GET /v1/topics?prefix=plain", "", "").json(200);
-    assert_eq!(topics["topics"][0]["records"], 3, "{topics}");
+    assert_eq!(topics[0]["records"], 3, "{topics}");
 
     let [behind, ahead] = &standbys;
     assert_eq!(

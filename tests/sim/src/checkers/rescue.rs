@@ -6,12 +6,12 @@ use crate::harness::SHARD;
 use crate::report::Failure;
 use dlog_core::{LogId, Offset};
 use dlog_recovery::Plan;
-use dlog_recovery::salvage::{Merged, Source};
+use dlog_recovery::salvage::{Merged, Salvage, Source};
 use dlog_storage::inspect::ShardRemains;
 use dlog_storage::{SimDisk, StorageError};
 use std::collections::BTreeMap;
 
-/// The CRCs of batches, by their last offsets. The log start may cut a batch, which changes its CRC.
+/// The CRCs of batches, by their last offsets. The log start or a compaction may cut one, which changes its CRC.
 type Batches = BTreeMap<Offset, u32>;
 
 /// What each survivor had of each log.
@@ -19,11 +19,8 @@ pub struct Rescue(Vec<BTreeMap<LogId, Batches>>);
 
 impl Rescue {
     pub fn before(survivors: Vec<SimDisk>, plan: &Plan) -> Result<Rescue, StorageError> {
-        // Another replica may have compacted further, which is no loss.
-        let topics =
-            plan.catalogue.topics().filter(|it| !it.settings.cleanup_policy().compacts() && !it.left_compaction);
-        let logs = topics.flat_map(|topic| plan.catalogue.partitions_of(topic.topic)).map(|partition| partition.log);
-        let logs = Vec::from_iter(logs.filter(|log| !log.has_state()));
+        let logs =
+            Vec::from_iter(plan.catalogue.partitions().map(|partition| partition.log).filter(|log| !log.has_state()));
         let mut all = Vec::new();
         for disk in survivors {
             let (shards, mut has) = (open(&[disk])?, BTreeMap::new());
@@ -51,10 +48,14 @@ impl Rescue {
             let sources = sources(&shards, *log, true).map_err(|error| failed(&error))?;
             let merged = Merged::of(sources).map_err(|error| failed(&error))?;
             let saved = batches(&merged);
-            let is_cut = |last: &Offset| had.range(merged.start()..).next().is_some_and(|(first, _)| first == last);
-            let mut lost = had.range(merged.start()..).filter(|(last, crc)| saved.get(last) != Some(crc));
+            // Compaction may have got further in another replica, or in entries that weren't confirmed.
+            let from = merged.start().max(merged.highest(Salvage::compacted_end));
+            let is_cut = |last: &Offset| had.range(from..).next().is_some_and(|(first, _)| first == last);
+            let mut lost = had.range(from..).filter(|(last, crc)| saved.get(last) != Some(crc));
             if let Some((last, _)) = lost.find(|(last, _)| !(is_cut(last) && saved.contains_key(last))) {
-                let text = format!("the rescue lacks offset {last} of log {log}, which a survivor had intact");
+                let sources = merged.sources.iter().map(|it| (it.is_aside, it.salvage.last, it.salvage.ends));
+                let sources = Vec::from_iter(sources);
+                let text = format!("the rescue lacks offset {last} of log {log}, which a survivor had: {sources:?}");
                 return Err(Failure::correctness(text));
             }
         }
