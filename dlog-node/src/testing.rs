@@ -187,9 +187,8 @@ impl PlayedNode {
         let replicas = Arc::new(Replicas::default());
         let handle = ReplicaHandle::new(partition.log, replica, inbox.clone(), progress_watch, Some(log.reader()));
         replicas.insert(Arc::new(handle));
-        let (held, refusals) = Default::default();
-        let shard = Shard { log, at: LogPoint::default(), progress: Some(progress), hold: false, held, refusals };
-        let shard = Arc::new(Mutex::new(shard));
+        let (at, held, refusals) = Default::default();
+        let shard = Arc::new(Mutex::new(Shard { log, at, progress: Some(progress), hold: false, held, refusals }));
         Shard::play(Arc::clone(&shard), queue);
 
         let (catalogue, catalogue_watch) = watch::channel(Arc::new(known));

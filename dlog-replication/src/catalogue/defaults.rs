@@ -166,6 +166,7 @@ mod tests {
     #[test]
     fn a_topic_takes_the_defaults_that_fit_it() {
         let mut catalogue = cluster(&["", "", ""]);
+        apply(&mut catalogue, CommandBody::RaiseLevel(crate::RaiseLevel { level: LEVEL_OF_INHERITANCE }));
         let all = "num.partitions=4 replicas=2 log.retention.hours=3 log.retention.bytes=1MiB retention.discard=new";
         set(&mut catalogue, all).expect("valid");
         for (name, own, gained) in [

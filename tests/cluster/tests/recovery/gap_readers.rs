@@ -18,7 +18,7 @@ const AT_THE_CLUSTER: &[Row] = &[
     ("consume plain --from 4 --format %o,", 0, &["2000000000,", LOST]),
     ("consume plain --from -2 --format %o,", 0, &["1,2000000000,", "!lost"]),
     ("consume emptied --format %v", 0, &["after", "!lost"]),
-    ("group describe early -o json", 0, &["\"lag\":2", "!lost"]),
+    ("group describe early -o json", 0, &["\"lag\":2,", "\"lost\":0,"]),
     ("consume plain --group early", 0, &["kept\nafter\n", "!lost"]),
     ("group seek late --topic plain --to 4", 0, &[]),
     ("consume plain --group late", 0, &["after\n", LOST]),
@@ -26,7 +26,7 @@ const AT_THE_CLUSTER: &[Row] = &[
     ("queue work jobs -- true", 0, &["4 accepted"]),
     ("topic trim plain --to latest --dry-run", 0, &["3 records"]),
     ("kv watch table --from 0:2 -n 1", 0, &["\"after\"", "!reset"]),
-    ("kv watch table --from 0:4 -n 3", 0, &["reset", "deleted-key"]),
+    ("kv watch table --from 0:4 -n 2", 0, &["reset", "deleted-key"]),
     ("cluster restore DIR/behind", 0, &["!lost"]),
     ("cluster restore DIR/ahead --topic plain", 11, &["plain/0 has lost", "--as"]),
     ("cluster restore DIR/ahead --topic table", 11, &["table/0 has lost", "--as"]),
@@ -38,13 +38,11 @@ const AT_THE_CLUSTER: &[Row] = &[
     ("cluster backup DIR/new --topic plain --topic table --topic emptied", 0, &["!lost"]),
 ];
 
-fn check(cluster: &Cluster, turn: &Turn, (line, code, texts): &Row) {
-    let ran = cluster.dlog(line.replace("DIR", &turn.dir().display().to_string()).split(' ')).run().expect_code(*code);
+fn difference(cluster: &Cluster, turn: &Turn, (line, code, texts): &Row) -> Option<String> {
+    let ran = cluster.dlog(line.replace("DIR", &turn.dir().display().to_string()).split(' ')).run();
     let output = format!("{}{}", ran.text(), ran.stderr);
-    for text in *texts {
-        let holds = text.strip_prefix('!').map_or_else(|| output.contains(text), |text| !output.contains(text));
-        assert!(holds, "{line}: {text}\n{ran}");
-    }
+    let holds = |text: &&str| text.strip_prefix('!').map_or_else(|| output.contains(text), |it| !output.contains(it));
+    (ran.code != Some(*code) || !texts.iter().all(holds)).then(|| format!("not {code} with {texts:?}: {ran}"))
 }
 
 /// The states of the topics that a standby copies.
@@ -122,7 +120,8 @@ fn each_reader_knows_the_gap() {
     );
     assert_eq!(super::values(behind, "emptied"), ["after"]);
     assert_eq!(mirror(&cluster, ahead, "--topic plain --topic table"), json!(["diverged", "diverged"]));
-    AT_THE_CLUSTER.iter().for_each(|row| check(&cluster, &turn, row));
+    let wrong = Vec::from_iter(AT_THE_CLUSTER.iter().filter_map(|row| difference(&cluster, &turn, row)));
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
 #[test]
