@@ -1,6 +1,7 @@
 //! Avro's binary encoding. [`parse`] compiles a schema into a table of types, which [`decode()`] and
 //! [`encode()`] walk along with the data.
 
+mod compatibility;
 mod decode;
 mod encode;
 mod logical;

@@ -1,12 +1,16 @@
 //! JSON Schema. Its data is JSON already, and is checked only when it is written.
 
 #[cfg(feature = "validation")]
+mod compatibility;
+#[cfg(feature = "validation")]
 mod keywords;
+#[cfg(feature = "validation")]
+mod shape;
 #[cfg(feature = "validation")]
 mod validator;
 
 #[cfg(feature = "validation")]
-pub use validator::Validator;
+pub use {compatibility::can_read, validator::Validator};
 
 use crate::error::{Error, Result};
 use crate::{Decoded, limits, nesting};
@@ -27,6 +31,12 @@ pub fn decode(data: &[u8]) -> Result<Decoded> {
 fn check_limits(json: &[u8]) -> Result<()> {
     limits::deeper(nesting::measure(json).levels.saturating_sub(1))?;
     limits::check_json(json.len())
+}
+
+/// A program that only reads can't compare patterns.
+#[cfg(not(feature = "validation"))]
+pub fn can_read(_: &crate::Schema, _: &crate::Schema, _: crate::JsonPolicy) -> crate::compatibility::Verdict {
+    Err(crate::Mismatch::TooComplex)
 }
 
 /// A program that only reads has none.

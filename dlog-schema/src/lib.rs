@@ -4,6 +4,7 @@
 //! registry, and compiles it into a [`Codec`]. `docs/schemas.md` shows the JSON of each type.
 
 mod avro;
+mod compatibility;
 mod error;
 mod frame;
 mod input;
@@ -17,6 +18,7 @@ mod times;
 mod types;
 mod varint;
 
+pub use compatibility::{JsonPolicy, Mismatch};
 pub use error::Error;
 pub use frame::{Frame, SchemaId};
 pub use times::Temporal;
@@ -170,6 +172,22 @@ impl Codec {
             _ => None,
         };
         Ok(resolved.map(Codec))
+    }
+
+    /// Whether this schema reads all data of `writer`, by the rules of schema registries.
+    ///
+    /// # Errors
+    /// The first difference that it finds.
+    pub fn can_read(&self, writer: &Codec, policy: JsonPolicy) -> std::result::Result<(), Mismatch> {
+        match (&self.0, &writer.0) {
+            (Compiled::Avro(own), Compiled::Avro(writer)) => own.can_read(writer),
+            (Compiled::Protobuf(own), Compiled::Protobuf(writer)) => own.can_read(writer),
+            (Compiled::Json(own), Compiled::Json(writer)) => json::can_read(own, writer, policy),
+            _ => {
+                let [own, writer] = [self, writer].map(|codec| codec.kind().name());
+                compatibility::incompatible(format!("a {own} schema can't read {writer} data"))
+            }
+        }
     }
 
     /// The fields at the top level, if the schema fixes them. `message` is by default the first.

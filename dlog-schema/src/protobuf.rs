@@ -3,6 +3,7 @@
 //! its messages, which [`decode`] and [`encode`] walk along with the data.
 
 mod built_in;
+mod compatibility;
 mod decode;
 mod descriptor;
 mod encode;
@@ -32,6 +33,7 @@ pub struct Protobuf {
     named: BTreeMap<Arc<str>, Id>,
     /// The messages at the top level of the file itself.
     roots: Vec<Id>,
+    package: String,
     /// The imports that weren't found, and that no field needs.
     pub missing: Vec<String>,
     pub conflict: Option<String>,

@@ -2,7 +2,8 @@
 
 use super::{Compiled, Name, Reference, Registered, Schemas, Source};
 use anyhow::{Context, anyhow};
-use dlog_schema::Schema;
+use dlog_core::text::escape;
+use dlog_schema::{Codec, JsonPolicy, Mismatch, Schema};
 use std::sync::Arc;
 
 pub struct Added {
@@ -29,13 +30,31 @@ impl Schemas {
             Source::Url(api) => Ok(self.retrying(|| api.add(subject, &new)).await?),
             Source::Topic(topic) => {
                 let found = self.with_references(None, Arc::clone(&new)).await?.map_err(anyhow::Error::msg)?;
-                let compiled = Compiled::new(None, &found.schema, None);
-                compiled.and_then(|it| it.codec.check_new().map_err(|error| error.to_string())).map_err(|why| {
+                let checked = |it: Compiled| it.codec.check_new().map(|()| it.codec).map_err(|error| error.to_string());
+                let codec = Compiled::new(None, &found.schema, None).and_then(checked).map_err(|why| {
                     anyhow!("{why}\nnext: correct the file; if it uses other schemas, add them and give --reference")
                 })?;
                 topic.create(&self.client).await?;
-                topic.add(&self.client, subject, &new, || self.read(topic)).await
+                let added = topic.add(&self.client, subject, &new, || self.read(topic)).await?;
+                if let Some(before @ 1..) = added.version.filter(|_| added.is_new).map(|version| version - 1) {
+                    self.warn_if_incompatible(&codec, &Name::Subject(subject.to_owned(), Some(before))).await;
+                }
+                Ok(added)
             }
         }
+    }
+
+    /// Scripts may rely on adding such a version, so it is not refused.
+    async fn warn_if_incompatible(&self, new: &Codec, before: &Name) {
+        let verdict = match self.compile(before).await.unwrap_or_else(|error| Err(error.to_string())) {
+            Ok(old) => new.can_read(&old.codec, JsonPolicy::Strict),
+            Err(why) => return (self.warn)(escape(&format!("compatibility is not checked: {why}")).into_owned()),
+        };
+        let text = match verdict {
+            Ok(()) => return,
+            Err(Mismatch::Incompatible(why)) => format!("the schema can't read the records of {before}: {why}"),
+            Err(why @ Mismatch::TooComplex) => format!("compatibility is not checked: {why}"),
+        };
+        (self.warn)(escape(&text).into_owned());
     }
 }

@@ -33,6 +33,7 @@ pub fn link(files: &Files) -> Result<Protobuf> {
         let roots = linker.declare((file, proto.package()), None, &proto.message_type, &proto.enum_type)?;
         if file == 0 {
             linker.table.roots = roots;
+            linker.table.package = proto.package().to_owned();
         }
     }
     (0..linker.sources.len()).try_for_each(|id| linker.define(id))?;

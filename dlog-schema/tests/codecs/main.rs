@@ -2,6 +2,7 @@
 //! the bytes in `tests/interop/schemas/test_schemas.py`.
 
 mod avro;
+mod compatibility;
 mod evolution;
 mod json;
 mod protobuf;

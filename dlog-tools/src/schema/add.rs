@@ -56,9 +56,6 @@ pub fn run(AddArgs { subject, file, kind, references, common }: AddArgs) -> anyh
         let schemas = common.open().await?;
         let added = schemas.add(&subject, schema, &references).await;
         let Added { id, version, is_new } = added.with_context(|| format!("can't add {}", file.display()))?;
-        if is_new && schemas.is_topic() {
-            out::note("compatibility with other versions is not checked; only a registry does that");
-        }
         if common.output.is_json() {
             out::json(&json!({"id": id, "subject": subject, "version": version, "type": kind, "added": is_new}))?;
         } else {

@@ -95,7 +95,8 @@ fn that_are_added_at_once_get_one_id_each_and_none_is_added_beside_a_registry() 
     assert!(answers.chunks(2).all(|it| it[0]["id"] == it[1]["id"] && it[0]["added"] != it[1]["added"]), "{answers:?}");
     let ids = std::collections::BTreeSet::from_iter(answers.iter().filter_map(|added| added["id"].as_u64()));
     assert_eq!(ids, [1, 2, 3, 4].into());
-    assert_eq!(add("other", 3).ok().expect_says(&["not checked"]).json()["id"], answers[7]["id"]);
+    assert_eq!(add("other", 3).ok().json()["id"], answers[7]["id"]);
+    add("other", 2).ok().expect_says(&["can't read the records of version 1 of subject other", "Order2 can't read"]);
 
     cluster.dlog("produce _schemas --format json --timeout 60s".split(' ')).stdin(registration("t-value", 7)).ok();
     add("s", 4).run().expect_code(11).expect_says(&["records of a registry", "URL"]);
