@@ -14,6 +14,7 @@ mod nesting;
 mod numbers;
 mod output;
 mod protobuf;
+mod spelling;
 mod times;
 mod types;
 mod varint;
@@ -45,24 +46,6 @@ impl Kind {
             Kind::Avro => "avro",
             Kind::Protobuf => "protobuf",
             Kind::Json => "json",
-        }
-    }
-
-    /// Whether two texts differ only in their spaces, and in the order of the keys of JSON.
-    pub fn is_same(self, one: &str, other: &str) -> bool {
-        fn tokens(text: &str) -> impl Iterator<Item = &[u8]> {
-            let is_word = |byte: &u8| byte.is_ascii_alphanumeric() || *byte == b'_';
-            // The end of a line counts if it may end a comment.
-            let ends_lines = text.contains("//");
-            let all = text.trim().as_bytes().chunk_by(move |a, b| is_word(a) && is_word(b));
-            all.filter(move |token| !token[0].is_ascii_whitespace() || (ends_lines && token[0] == b'\n'))
-        }
-        match self {
-            _ if one == other => true,
-            Kind::Protobuf => tokens(one).eq(tokens(other)),
-            Kind::Avro | Kind::Json => {
-                nesting::parse_schema(one).is_ok_and(|one| nesting::parse_schema(other) == Ok(one))
-            }
         }
     }
 }

@@ -14,6 +14,8 @@ mod paths;
 mod resolve;
 mod wire;
 
+pub use files::after_string;
+
 use crate::error::{Error, Result};
 use crate::{FieldType, Forms, Schema, Temporal, TopField};
 use forms::Form;

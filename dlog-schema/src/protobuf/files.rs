@@ -126,7 +126,7 @@ fn count_declarations(mut text: &str) -> Result<usize> {
 }
 
 /// As in the parser, a string ends with its line at the latest.
-fn after_string<'a>(text: &'a str, quote: &str) -> &'a str {
+pub fn after_string<'a>(text: &'a str, quote: &str) -> &'a str {
     let mut rest = text.chars();
     while let Some(next) = rest.next().filter(|next| *next != '\n' && !quote.starts_with(*next)) {
         if next == '\\' && !rest.as_str().starts_with('\n') {
