@@ -1,6 +1,7 @@
 //! [`SchemaTopic`]: a registry's state, read from the topic in which it keeps its changes.
 
 mod adding;
+mod place;
 
 use super::{Cause, Name, Registered, RegistryError};
 use dlog_client::{Client, ConsumedRecord, ConsumerOptions, ErrorCode, Offset, OnGap, ReadLevel};
@@ -37,6 +38,8 @@ struct State {
     has_moved_records: bool,
     /// Whether a record isn't from `dlog schema add`.
     has_other_writer: bool,
+    first: Option<Offset>,
+    newest: Option<place::Newest>,
     /// The last version whose record isn't what a registry writes, and why.
     unreadable: Option<((String, u32), String)>,
 }
@@ -57,7 +60,9 @@ struct Key {
 }
 
 impl State {
-    fn apply(&mut self, ConsumedRecord { offset, record, .. }: &ConsumedRecord) {
+    fn apply(&mut self, found @ ConsumedRecord { offset, record, .. }: &ConsumedRecord) {
+        self.first.get_or_insert(*offset);
+        self.newest = Some(place::Newest::of(found));
         self.has_other_writer |= record.headers.iter().all(|header| header.key != adding::HEADER);
         let Some(key) = record.key.as_deref().and_then(|key| serde_json::from_slice::<Key>(key).ok()) else { return };
         // Redpanda discards a write that another one has overtaken.

@@ -21,7 +21,7 @@ use dlog_client::{Client, ErrorCode};
 use dlog_core::{TopicName, text};
 use dlog_format::cli::{ClientArgs, Output, runtime};
 use dlog_format::exit::{Exit, ExitError};
-use dlog_format::{out, units};
+use dlog_format::{out, schemas, units};
 use serde_json::{Value, json};
 use source::{Source, SourceTopic};
 use std::path::PathBuf;
@@ -175,7 +175,12 @@ impl Backup {
             let known = found.as_ref().map_or(Ok(None), |found| topic::saved_part(&self.archive, name, found.shape.id));
             jobs.push(Arc::clone(self).one_topic(name.clone(), found, known, Arc::clone(&meter)));
         }
-        let outcomes = concurrent::topics(jobs).await?;
+        // The schemas come last, so that the backup has those of all its records.
+        let last = names.iter().position(|name| name == schemas::TOPIC).map(|index| (index, jobs.remove(index)));
+        let mut outcomes = concurrent::topics(jobs).await?;
+        if let Some((index, job)) = last {
+            outcomes.insert(index, job.await?);
+        }
         meter.finish();
         let mut results = Results::default();
         for (name, outcome) in names.into_iter().zip(outcomes) {

@@ -38,7 +38,7 @@ pub fn recover(cluster: &Cluster, survivors: &[usize], flags: &str) -> Ran {
     last.expect("there are survivors")
 }
 
-fn kill_all(cluster: &mut Cluster) {
+pub fn kill_all(cluster: &mut Cluster) {
     cluster.nodes.iter_mut().filter(|node| node.is_started()).for_each(Node::kill);
 }
 
@@ -95,7 +95,7 @@ fn find(file: &Path, text: &str) -> Option<u64> {
 }
 
 /// Waits until a segment below this folder has a text.
-fn in_segment(dir: &Path, text: &str) -> (PathBuf, u64) {
+pub fn in_segment(dir: &Path, text: &str) -> (PathBuf, u64) {
     let found = |file: PathBuf| find(&file, text).map(|at| (file, at));
     wait::until(&format!("a segment has {text:.20}"), wait::LONG, || segments(dir).into_iter().find_map(found))
 }

@@ -1,6 +1,8 @@
 //! Avro by the schemas in the topic `_schemas`, for commands and HTTP. The other formats and
 //! registries are in `tests/interop/schemas/test_schemas.py`, with Confluent's serializers.
 
+use crate::gaps::run;
+use crate::recovery::{in_segment, kill_all, recover};
 use dlog_cluster_tests::http::Http;
 use dlog_cluster_tests::{Cluster, Turn};
 use serde_json::{Value, json};
@@ -101,4 +103,36 @@ fn that_are_added_at_once_get_one_id_each_and_none_is_added_beside_a_registry() 
     cluster.dlog("produce _schemas --format json --timeout 60s".split(' ')).stdin(registration("t-value", 7)).ok();
     add("s", 4).run().expect_code(11).expect_says(&["records of a registry", "URL"]);
     cluster.finish();
+}
+
+#[test]
+fn no_id_is_given_twice_after_a_restore_a_promotion_or_a_recovery() {
+    let turn = Turn::double("schemas-ids");
+    let mut cluster = Cluster::start(&turn, 3);
+    let [restored, standby] = ["restored", "standby"].map(|name| Cluster::start_in(&turn.dir().join(name), 1, &[]));
+    let add = |cluster: &Cluster, name: &str| {
+        let line = format!("schema add {name} - -o json --timeout 60s");
+        cluster.dlog(line.split(' ')).stdin(ORDER.replace("Order", name)).ok().json()["id"].as_u64().expect("an id")
+    };
+    let (saved, source) = (turn.dir().join("saved"), format!("--source {}", cluster.servers()));
+    assert_eq!(add(&cluster, "kept"), 1);
+    cluster.dlog("topic delete _schemas --yes".split(' ')).run().expect_code(11);
+    cluster.dlog(["cluster", "backup"]).args([&saved]).ok();
+    restored.dlog(["cluster", "restore"]).args([&saved]).ok();
+    run(&standby, &format!("mirror run --once {source}"));
+    in_segment(cluster.data_dir(0), "kept");
+    cluster.nodes[0].kill();
+    assert_eq!(add(&cluster, "lost"), 2);
+    kill_all(&mut cluster);
+    run(&standby, "mirror promote --force --yes");
+    recover(&cluster, &[0], "").expect_code(0);
+    cluster.restart(0);
+
+    for copy in [&cluster, &restored, &standby] {
+        let next = add(copy, "later");
+        assert!(next > 100_000, "{next}");
+        assert_eq!([add(copy, "last"), add(copy, "kept")], [next + 1, 1]);
+        assert_eq!(run(copy, "schema list").text(), "kept\nlast\nlater\n");
+        copy.dlog(["schema", "show", "2"]).run().expect_code(1);
+    }
 }
