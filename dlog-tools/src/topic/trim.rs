@@ -143,6 +143,11 @@ async fn cuts(client: &Client, args: &TrimArgs) -> anyhow::Result<Vec<Cut>> {
         if cut.records > 0 && cut.log_start < marks.compacted_to {
             let existing = admin.records_below(args.name.as_str(), cut.partition, Offset(cut.to)).await?;
             cut.records = existing.unwrap_or(cut.records);
+        } else if cut.records > 0 {
+            let offsets = cut.log_start..cut.to;
+            let gaps = admin.recovery_gaps(args.name.as_str(), cut.partition, offsets.clone()).await;
+            // It only corrects a count, and needs the right to read, which a trim doesn't.
+            cut.records -= gaps.map_or(0, |gaps| gaps.count_in(offsets));
         }
         cuts.extend((cut.to > cut.log_start).then_some(cut));
     }
