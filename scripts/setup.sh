@@ -156,7 +156,7 @@ install_nginx() {
     apt_install nginx-light && "${as_root[@]}" update-rc.d nginx disable >&2
 }
 
-if [ "$(uname -s)" != Linux ]; then
+if [[ $OSTYPE != linux* ]]; then
     say "dlog builds and runs only on Linux. Use a container or a virtual machine."
     exit 1
 fi
