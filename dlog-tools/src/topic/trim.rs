@@ -7,6 +7,7 @@ use anyhow::Context;
 use dlog_client::{Client, HeldBack, Offset};
 use dlog_core::TopicName;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::recovery_gaps::RecoveryGaps;
 use dlog_core::text;
 use dlog_format::cli::args::Confirm;
 use dlog_format::cli::{ClientArgs, runtime, similar};
@@ -57,7 +58,7 @@ struct Cut {
     partition: u32,
     log_start: u64,
     to: u64,
-    /// Fewer than the offsets if the partition is compacted.
+    /// Fewer than the offsets if the partition is compacted or was recovered.
     records: u64,
     /// Whether `records` may include markers and aborted records. An exact count would read them all.
     has_transactions: bool,
@@ -140,14 +141,10 @@ async fn cuts(client: &Client, args: &TrimArgs) -> anyhow::Result<Vec<Cut>> {
         let needed = needed.filter(|(offset, _)| marks.log_start.max(*offset) < marks.high_watermark);
         slowest.extend(needed.map(|(_, reader)| reader));
         let mut cut = cut(args.name.as_str(), marks, needed.map_or(to, |(offset, _)| From::Offset(offset)))?;
-        if cut.records > 0 && cut.log_start < marks.compacted_to {
+        let may_have_gaps = cut.log_start < marks.compacted_to || RecoveryGaps::may_end_in(&(cut.log_start..cut.to));
+        if cut.records > 0 && may_have_gaps {
             let existing = admin.records_below(args.name.as_str(), cut.partition, Offset(cut.to)).await?;
             cut.records = existing.unwrap_or(cut.records);
-        } else if cut.records > 0 {
-            let offsets = cut.log_start..cut.to;
-            let gaps = admin.recovery_gaps(args.name.as_str(), cut.partition, offsets.clone()).await;
-            // It only corrects a count, and needs the right to read, which a trim doesn't.
-            cut.records -= gaps.map_or(0, |gaps| gaps.count_in(offsets));
         }
         cuts.extend((cut.to > cut.log_start).then_some(cut));
     }
