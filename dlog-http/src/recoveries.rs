@@ -1,4 +1,5 @@
-//! What forced recoveries mean for a read: offsets that don't count, and lost records that its caller has seen.
+//! The gaps of forced recoveries in a read. Their offsets don't count as records, and a caller that
+//! has read lost records gets a warning.
 
 use super::page::Ranges;
 use super::problem::Problem;

@@ -10,6 +10,7 @@ mod resolve;
 
 pub use decode::decode;
 pub use encode::encode;
+pub use parse::{full_name, is_primitive};
 
 use crate::times::Temporal;
 use crate::{FieldType, Forms, TopField};

@@ -1,9 +1,8 @@
 //! Whether two texts are one schema. Each client and registry spells a schema in its own way.
 
+use crate::avro::{full_name, is_primitive};
 use crate::{Kind, nesting};
 use serde_json::Value;
-
-const AVRO_PRIMITIVES: [&str; 8] = ["null", "boolean", "int", "long", "float", "double", "bytes", "string"];
 
 impl Kind {
     /// Spaces and the order of JSON's keys don't count, nor do Protobuf's comments and the way in which Avro
@@ -55,12 +54,8 @@ fn after_comments(mut text: &str) -> &str {
 
 /// Gives every type its full name, and writes `{"type":"int"}` as `"int"`.
 fn respell_avro(json: &mut Value, namespace: &str) {
-    let full_name = |name: &str, namespace: &str| match name.contains('.') || AVRO_PRIMITIVES.contains(&name) {
-        true => name.to_owned(),
-        false => format!("{namespace}.{name}"),
-    };
     let object = match json {
-        Value::String(name) => return *name = full_name(name, namespace),
+        Value::String(name) if !is_primitive(name) => return *name = full_name(name, namespace),
         Value::Array(branches) => return branches.iter_mut().for_each(|branch| respell_avro(branch, namespace)),
         Value::Object(object) => object,
         _ => return,

@@ -46,8 +46,10 @@ impl LocalNode {
     pub fn into_router(self, servers: &[String]) -> Router {
         // A node with --dev is alone, so whatever it advertises means itself. Its flags may not be known.
         let is_only_node = is_dev() && servers == [self.address.clone()];
-        let is_meant = move |node: &LocalNode, to: &String| is_only_node || node.advertised.contains(to);
-        Router::new(move |to| std::future::ready(if is_meant(&self, &to) { self.address.clone() } else { to }))
+        Router::new(move |to| {
+            let is_this_node = is_only_node || self.advertised.contains(&to);
+            std::future::ready(if is_this_node { self.address.clone() } else { to })
+        })
     }
 }
 

@@ -78,7 +78,11 @@ fn aliases(json: &Value) -> Vec<String> {
     json["aliases"].as_array().into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect()
 }
 
-fn full_name(name: &str, namespace: &str) -> String {
+pub fn is_primitive(name: &str) -> bool {
+    PRIMITIVES.iter().any(|(primitive, _)| *primitive == name)
+}
+
+pub fn full_name(name: &str, namespace: &str) -> String {
     match name.contains('.') || namespace.is_empty() {
         true => name.trim_start_matches('.').to_owned(),
         false => format!("{namespace}.{name}"),

@@ -64,23 +64,22 @@ impl Comparison {
 
     fn compare_combinations(&mut self, new: Node<'_>, old: Node<'_>) -> Verdict {
         use Combination::{All, Any, One};
-        let is_found = match (new.parts(), old.parts()) {
-            (Some((_, parts)), _) if parts.len() == 1 => return self.compare(parts[0], old),
-            (_, Some((_, parts))) if parts.len() == 1 => return self.compare(new, parts[0]),
-            (None, None) => return self.compare_conditions(new, old),
-            (Some((Any | One, parts)), None) => self.assign(&parts, &[old], Side::Old)?,
-            (None, Some((All, parts))) => self.assign(&[new], &parts, Side::New)?,
-            (Some((All, parts)), Some((All, old_parts))) => self.assign(&parts, &old_parts, Side::New)?,
+        match (new.parts(), old.parts()) {
+            (Some((_, parts)), _) if parts.len() == 1 => self.compare(parts[0], old),
+            (_, Some((_, parts))) if parts.len() == 1 => self.compare(new, parts[0]),
+            (None, None) => self.compare_conditions(new, old),
+            (Some((Any | One, parts)), None) => self.assign(&parts, &[old], Side::Old),
+            (None, Some((All, parts))) => self.assign(&[new], &parts, Side::New),
+            (Some((All, parts)), Some((All, old_parts))) => self.assign(&parts, &old_parts, Side::New),
             (Some((Any, parts)), Some((_, old_parts))) | (Some((One, parts)), Some((One, old_parts))) => {
-                self.assign(&parts, &old_parts, Side::Old)?
+                self.assign(&parts, &old_parts, Side::Old)
             }
-            _ => Some(incompatible(format!("{} can't replace {}", new.shape.name(), old.shape.name()))),
-        };
-        is_found.unwrap_or(Ok(()))
+            _ => other_shape(new, old),
+        }
     }
 
-    /// Gives each part of one side a part of its own on the other side. Returns why one has none.
-    fn assign(&mut self, new: &[Node<'_>], old: &[Node<'_>], each_of: Side) -> Result<Option<Verdict>, Mismatch> {
+    /// Gives each part of one side a part of its own on the other side.
+    fn assign(&mut self, new: &[Node<'_>], old: &[Node<'_>], each_of: Side) -> Verdict {
         let (wanting, offered) = if each_of == Side::New { (new.len(), old.len()) } else { (old.len(), new.len()) };
         let pair = |one: usize, other: usize| {
             if each_of == Side::New { (new[one], old[other]) } else { (new[other], old[one]) }
@@ -92,14 +91,14 @@ impl Comparison {
                 candidates[one].push(other);
             }
         }
-        let Some(one) = first_without_partner(&candidates, offered) else { return Ok(None) };
+        let Some(one) = first_without_partner(&candidates, offered) else { return Ok(()) };
         // A part of the same shape tells best what has changed.
         let alike = (0..offered).map(|other| pair(one, other)).find(|(new, old)| new.shape == old.shape);
-        Ok(Some(match alike.filter(|_| candidates[one].is_empty()) {
+        match alike.filter(|_| candidates[one].is_empty()) {
             Some((new, old)) => self.compare(new, old),
             None if each_of == Side::New => incompatible(format!("the condition {} is new", new[one].shape.name())),
             None => incompatible(format!("no alternative is left for {}", old[one].shape.name())),
-        }))
+        }
     }
 
     fn compare_conditions(&mut self, new: Node<'_>, old: Node<'_>) -> Verdict {
@@ -124,7 +123,7 @@ impl Comparison {
                     false => incompatible("not excludes more values"),
                 }
             }
-            (shape, old_shape) => incompatible(format!("{} can't replace {}", shape.name(), old_shape.name())),
+            _ => other_shape(new, old),
         }
     }
 
@@ -157,6 +156,10 @@ enum Side {
     Old,
 }
 
+fn other_shape(new: Node<'_>, old: Node<'_>) -> Verdict {
+    incompatible(format!("{} can't replace {}", new.shape.name(), old.shape.name()))
+}
+
 fn divides(new: &Value, old: &Value) -> bool {
     new["multipleOf"].as_u64().zip(old["multipleOf"].as_u64()).is_some_and(|(new, old)| old.is_multiple_of(new))
 }
@@ -168,7 +171,8 @@ fn first_missing(present: &Value, wanted: &Value) -> Option<String> {
     texts(wanted).into_iter().find(|item| !present.contains(item))
 }
 
-/// The first of `candidates` that can't get a partner of its own, even if the others take different ones.
+/// Each item of `candidates` lists the partners that it accepts, and no partner can be shared.
+/// Returns the first item that gets none.
 fn first_without_partner(candidates: &[Vec<usize>], partners: usize) -> Option<usize> {
     fn take(one: usize, candidates: &[Vec<usize>], holders: &mut [Option<usize>], tried: &mut [bool]) -> bool {
         let free = candidates[one].iter().find(|partner| holders[**partner].is_none());

@@ -1,4 +1,4 @@
-//! Splits a JSON Schema into the conditions that [`compatibility`](super::compatibility) compares one by one.
+//! Splits a JSON Schema into single conditions, such as a type or an `enum`.
 
 use crate::Schema;
 use crate::error::{Error, Result};

@@ -124,7 +124,8 @@ impl State {
         highest.checked_add(distance).filter(|id| i32::try_from(*id).is_ok())
     }
 
-    /// A deleted version that uses up the ids which lost records may have. Other registries go on above it too.
+    /// A deleted version with a much higher id, since lost schemas may have had the ids below it.
+    /// Other registries also continue after this id.
     fn floor(&self, place: Place) -> Option<Record> {
         let id = self.id_after(fastrand::u32(SKIPPED_IDS))?;
         let text = json!({"type": "fixed", "name": "Ids", "size": id}).to_string();
