@@ -56,8 +56,11 @@ fn a_dead_node_fits_on_one_screen() {
     // A busy machine may add warnings of its own.
     assert!(ran.text().lines().filter(|line| !line.starts_with("WARNING")).count() <= 6, "{ran}");
     assert!(ran.code == Some(10) && ran.text().contains("REASON under_replicated t/"), "{ran}");
-    let verbose = cluster.dlog(["cluster", "health", "--verbose"]).run().expect_code(10);
-    assert!(verbose.text().lines().count() > 40, "{verbose}");
+    // Just after the kill, one answer may list fewer partitions than the one before.
+    wait::until_ok("--verbose lists the partitions", wait::LONG, || {
+        let verbose = cluster.dlog(["cluster", "health", "--verbose"]).run().expect_code(10);
+        if verbose.text().lines().count() > 40 { Ok(()) } else { Err(verbose.to_string()) }
+    });
     cluster.restart(2);
     cluster.finish();
 }
