@@ -32,7 +32,8 @@ pub const PROMOTED: &str = "mirror.promoted";
 pub const OWN: &str = "mirror.own";
 /// Its value if all follow the source.
 pub const NONE_OWN: &str = "none";
-/// The topic setting that notes the source's `protected`. A mirror follows trims, so only its promotion applies that.
+/// The topic setting that says whether the source is `protected`. The copy becomes protected only
+/// at its promotion, because until then it must follow the source's trims.
 pub const PROTECTED: &str = "mirror.protected";
 /// The settings that describe a mirror.
 pub const SETTINGS: [&str; 4] = [SOURCE, PROMOTED, OWN, PROTECTED];

@@ -107,8 +107,8 @@ impl NodeContext {
             .collect()
     }
 
-    /// How many of these offsets recoveries have skipped, and a count of records takes for records. That
-    /// of the compacted part is exact.
+    /// What to subtract from a count of records, because recoveries have skipped these offsets.
+    /// The compacted part needs no correction, since its count is exact.
     pub(crate) fn skipped_in(&self, handle: &ReplicaHandle, offsets: std::ops::Range<Offset>) -> u64 {
         let offsets = offsets.start.max(handle.compacted().to).max(handle.log_start()).0..offsets.end.0;
         self.catalogue().partition_of_log(handle.log).map_or(0, |partition| partition.gaps.count_in(offsets))

@@ -188,7 +188,8 @@ impl Setting {
         ![DISCARD, PROTECTED].contains(&self.name) && !self.marks_kind()
     }
 
-    /// Whether it makes a topic a table or a mirror, or says what it has inherited. Other topics don't list it.
+    /// Whether only the topics that have a value for it list it. These are the settings of tables
+    /// and mirrors, and the notes on inherited values.
     pub(crate) fn marks_kind(&self) -> bool {
         self.name == PARTITIONER || self.is_of_mirror() || inherited::SETTINGS.contains(&self.name)
     }

@@ -178,8 +178,9 @@ impl Follower {
         }
     }
 
-    /// Sends changes until a deletion may have been missed, or the watcher has changes that a recovery has lost.
-    /// `reset_gap` is the start of the gap that has caused the last reset, and must not cause another.
+    /// Sends changes until the watcher needs a reset. That is so if it may have missed a deletion,
+    /// or has seen changes that a recovery has lost. Each gap causes only one reset: `reset_gap`
+    /// is the start of the last such gap.
     async fn follow(&self, mut coverage: Coverage, reset_gap: &mut Option<u64>) -> Result<(), Error> {
         let (mut stream, mut advanced_at) = (self.stream(coverage.indexed_to), Instant::now());
         let mut is_behind = !coverage.covers(coverage.indexed_to);
