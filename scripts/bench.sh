@@ -11,6 +11,7 @@
 #   kv             tables beside etcd and NATS KV (needs both, and Go)
 #   queues         queues beside Kafka and NATS JetStream (needs Java, Maven, Go and nats-server)
 #   schemas        Avro and Protobuf beside confluent-kafka (needs DLOG_FLIGHTS)
+#   registry       the schema registry beside Karapace (needs DLOG_KARAPACE and Go)
 #   sql            SQL beside DuckDB, and exporters that are killed (needs DLOG_FLIGHTS)
 #   features       filters, ids, encryption, erasure and backup (needs jq and DLOG_FLIGHTS)
 #   http           the HTTP API with 10,000 partitions and 1,000 browser tabs

@@ -2,27 +2,30 @@
 //! [`Registry`] is shared by a process. Each command, statement or request looks at it through its
 //! own [`Schemas`], and so with its caller's permissions.
 
-pub mod adding;
 mod compiled;
 pub mod evolution;
 pub mod file;
+mod guid;
+mod references;
 mod registered;
 pub mod settings;
-mod topic;
+pub mod topic;
 pub mod undecodable;
-mod url;
+pub mod url;
 
-pub use compiled::Compiled;
+pub use compiled::{Compiled, import};
+pub use references::References;
 pub use registered::{Name, Reference, Registered, Rule};
 
 use crate::records::framing::Part;
 use crate::retries::{Pauses, Retries};
 use dlog_client::Client;
 use dlog_core::text::escape;
-use dlog_schema::{Codec, Schema, SchemaId, limits};
+use dlog_schema::{Codec, Fingerprint, Schema, SchemaId, limits};
 use settings::{Place, RegistryConfig};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
@@ -56,7 +59,7 @@ pub enum Cause {
 }
 
 impl Cause {
-    fn error(self, message: impl Into<String>) -> RegistryError {
+    pub fn error(self, message: impl Into<String>) -> RegistryError {
         RegistryError { cause: self, message: message.into() }
     }
 }
@@ -71,24 +74,72 @@ pub struct Found {
     registered: Arc<Registered>,
 }
 
+/// Gives the fingerprint of a schema, or `None` if it is invalid.
+pub type Fingerprinter = Box<
+    dyn Fn(Schema) -> Pin<Box<dyn Future<Output = Result<Option<Fingerprint>, RegistryError>> + Send>> + Send + Sync,
+>;
+
 pub struct Registry {
     source: Source,
+    fingerprinter: Fingerprinter,
     pub proto_path: Option<PathBuf>,
 }
 
-enum Source {
+pub enum Source {
     Topic(topic::SchemaTopic),
     Url(url::Api),
 }
 
 impl Registry {
     /// Makes no request.
-    pub fn new(RegistryConfig { place, proto_path }: RegistryConfig) -> Arc<Registry> {
+    pub fn new(config: RegistryConfig) -> Arc<Registry> {
+        Registry::parsing_by(config, Box::new(|schema| Box::pin(async move { Ok(schema.fingerprint().ok()) })))
+    }
+
+    /// For a node, which must not parse schemas in its own process.
+    pub fn parsing_by(
+        RegistryConfig { place, proto_path }: RegistryConfig,
+        fingerprinter: Fingerprinter,
+    ) -> Arc<Registry> {
         let source = match place {
             Place::Topic(name) => Source::Topic(topic::SchemaTopic::new(name)),
             Place::Url(endpoint) => Source::Url(url::Api::new(*endpoint)),
         };
-        Arc::new(Registry { source, proto_path })
+        Arc::new(Registry { source, fingerprinter, proto_path })
+    }
+
+    pub fn source(&self) -> &Source {
+        &self.source
+    }
+
+    /// Whether these versions of one id are one schema. Some registries keep several spellings.
+    pub async fn are_alike(&self, view: &topic::View, versions: &[Arc<Registered>]) -> Result<bool, RegistryError> {
+        let Some((first, others)) = versions.split_first() else { return Ok(true) };
+        for other in others {
+            if (other.references(), other.rules()) != (first.references(), first.rules()) {
+                return Ok(false);
+            }
+            if !other.is_identical(first) {
+                let fingerprint = self.fingerprint(view, first).await?;
+                if fingerprint.is_none() || fingerprint != self.fingerprint(view, other).await? {
+                    return Ok(false);
+                }
+            }
+        }
+        Ok(true)
+    }
+
+    async fn fingerprint(
+        &self,
+        view: &topic::View,
+        version: &Arc<Registered>,
+    ) -> Result<Option<Fingerprint>, RegistryError> {
+        if let Some(known) = version.fingerprint.get() {
+            return Ok(*known);
+        }
+        let Ok(schema) = view.state().resolve(version) else { return Ok(None) };
+        let fingerprint = (self.fingerprinter)(schema).await?;
+        Ok(*version.fingerprint.get_or_init(|| fingerprint))
     }
 
     pub fn is_topic(&self) -> bool {
@@ -214,52 +265,20 @@ impl Schemas {
     }
 
     async fn with_references(&self, id: Option<u32>, root: Arc<Registered>) -> Answer<Found> {
-        let references = self.references(Arc::clone(&root)).await?;
-        let schema = |references| Ok(Schema { kind: root.kind()?, text: root.schema.clone(), references });
-        Ok(references.and_then(schema).map(|schema| Found { id, schema, registered: root }))
-    }
-
-    /// All that `root` refers to, each after its own references. As in Java, the first reference of
-    /// each name counts.
-    async fn references(&self, root: Arc<Registered>) -> Answer<Vec<(String, String)>> {
-        let mut bytes = root.schema.len();
-        let mut done = Vec::new();
-        let mut seen = BTreeMap::new();
-        // The schemas that lead to the next one, each with its two names and its next reference.
-        let mut path = vec![(String::new(), None, root, 0)];
-        while let Some((_, _, schema, next)) = path.last_mut() {
-            if let Err(error) = limits::check_schema(bytes, seen.len()) {
-                return Ok(Err(error.to_string()));
-            }
-            let Some(reference) = schema.references().get(*next).cloned() else {
-                done.extend(path.pop().map(|(import, _, schema, _)| (import, schema.schema.clone())));
-                continue;
+        let mut references = References::of(&root);
+        while let Some(wanted) = references.wanted().transpose() {
+            let given = match wanted {
+                Ok(name) => references.give(self.ask(&name, true).await?),
+                Err(why) => Err(why),
             };
-            *next += 1;
-            let name = schema.name_of(&reference);
-            if path.iter().any(|(_, open, ..)| open.as_ref() == Some(&name)) {
-                return Ok(Err(format!("the schema's references form a cycle at {name}")));
-            }
-            if let Some(first) = seen.get(&reference.name) {
-                if *first != name {
-                    let conflict = format!("a schema reaches {} both as {first} and as {name}", reference.name);
-                    (self.warn)(format!(
-                        "{}; dlog and Java take the first, but other clients may not",
-                        escape(&conflict)
-                    ));
-                }
-            } else {
-                seen.insert(reference.name.clone(), name.clone());
-                let found = match self.ask(&name, true).await? {
-                    Ok(found) => found,
-                    Err(why) => return Ok(Err(format!("a reference of the schema is missing: {why}"))),
-                };
-                bytes += found.schema.len();
-                path.push((reference.name, Some(name), found, 0));
+            if let Err(why) = given {
+                return Ok(Err(why));
             }
         }
-        done.pop();
-        Ok(Ok(done))
+        for conflict in &references.conflicts {
+            (self.warn)(format!("{}; dlog and Java take the first, but other clients may not", escape(conflict)));
+        }
+        Ok(references.finish().map(|schema| Found { id, schema, registered: root }))
     }
 
     pub async fn find(&self, name: &Name) -> Answer<Arc<Registered>> {
@@ -273,32 +292,56 @@ impl Schemas {
             Source::Topic(topic) => topic,
         };
         // A reference was registered before the schema that has just been read.
-        if !is_reference {
-            self.read(topic).await?;
+        let view = if is_reference { topic.known() } else { self.read(topic).await? };
+        let found = Vec::from_iter(view.state().find(name, is_reference).into_iter().cloned());
+        if !self.registry.are_alike(&view, &found).await? {
+            let advice = "give --schema-registry the URL of the right context, like https://HOST/contexts/.NAME";
+            return Ok(Err(format!("different schemas have the id {}; {advice}", found[0].id.unwrap_or_default())));
         }
-        Ok(topic.find(name, is_reference).await)
+        let hint = match name {
+            Name::Id(SchemaId::Guid(_), _) => "; if a registry has other GUIDs, give its URL in --schema-registry",
+            _ if view.state().has_moved_records() => "; a copy of Redpanda's must keep its offsets",
+            _ => "",
+        };
+        Ok(found.into_iter().next().ok_or_else(|| format!("topic {} has no {name}{hint}", topic.name())))
     }
 
     /// The subjects that have a version, sorted.
     pub async fn subjects(&self) -> Result<Vec<String>, RegistryError> {
-        match &self.registry.source {
-            Source::Url(api) => self.retrying(|| api.subjects()).await,
-            Source::Topic(topic) => {
-                self.read(topic).await?;
-                Ok(topic.subjects().await)
-            }
+        let view = match &self.registry.source {
+            Source::Url(api) => return self.retrying(|| api.subjects()).await,
+            Source::Topic(topic) => self.read(topic).await?,
+        };
+        let mut subjects =
+            Vec::from_iter(view.state().versions().filter(|it| !it.is_deleted()).filter_map(|it| it.subject.clone()));
+        subjects.dedup();
+        Ok(subjects)
+    }
+
+    /// Warns if the topic may lose schemas, or has one that can't be read.
+    pub async fn check_topic(&self) {
+        if let Source::Topic(topic) = &self.registry.source {
+            let _ = self.read(topic).await;
         }
     }
 
-    async fn read(&self, topic: &topic::SchemaTopic) -> Result<(), RegistryError> {
-        self.retrying(|| topic.catch_up(&self.client)).await?;
+    async fn read(&self, topic: &topic::SchemaTopic) -> Result<topic::View, RegistryError> {
+        let read = || async {
+            let view = topic.catch_up(&self.client).await?;
+            topic.check_access(&self.client, &view).await.map(|()| view)
+        };
+        let view = self.retrying(read).await?;
         if !self.has_read.swap(true, Ordering::Relaxed) {
-            topic.doubt(&self.client).await.into_iter().chain(topic.unreadable().await).for_each(&self.warn);
+            let passed_over = view.state().unreadable().map(|(name, why)| {
+                escape(&format!("the record of {name} in topic {} is ignored: {why:.200}", topic.name())).into_owned()
+            });
+            topic.doubt(&self.client).await.into_iter().chain(passed_over).for_each(&self.warn);
         }
-        Ok(())
+        Ok(view)
     }
 
-    async fn retrying<T, F>(&self, request: impl Fn() -> F) -> Result<T, RegistryError>
+    /// Repeats a request during an outage.
+    pub async fn retrying<T, F>(&self, request: impl Fn() -> F) -> Result<T, RegistryError>
     where
         F: Future<Output = Result<T, RegistryError>>,
     {

@@ -2,8 +2,8 @@
 // works under a path of a proxy.
 
 export class Problem extends Error {
-  constructor({ detail, next, status, code }) {
-    super(detail);
+  constructor({ detail, message, next, status, code }) {
+    super(detail ?? message);
     Object.assign(this, { next, status, code });
   }
 }
@@ -23,18 +23,18 @@ export function pageQuery() {
   return { ...Object.fromEntries(all), where: all.getAll("where") };
 }
 
-export async function request(path, { method = "GET", body, raw, headers = {} } = {}) {
+export async function request(path, { method = "GET", body, raw, headers = {}, root = "v1/" } = {}) {
   const json = body && { body: JSON.stringify(body), headers: { "content-type": "application/json" } };
   let answer;
   try {
-    answer = await fetch(`v1/${path}`, { method, headers, body: raw, ...json, signal: AbortSignal.timeout(15000) });
+    answer = await fetch(root + path, { method, headers, body: raw, ...json, signal: AbortSignal.timeout(15000) });
   } catch {
     const doubt = method === "GET" ? "" : " What you asked for may or may not have been done.";
     throw new Problem({ detail: `${location.host} does not answer.${doubt}` });
   }
   if (answer.ok) return answer;
   const { status } = answer;
-  throw new Problem(await answer.json().catch(() => ({ detail: `The answer has status ${status}.`, status })));
+  throw new Problem({ status, ...await answer.json().catch(() => ({ detail: `The answer has status ${status}.` })) });
 }
 
 export const ask = async (path, parameters) => (await request(address(path, parameters))).json();

@@ -13,6 +13,7 @@ import { node, nodes } from "./nodes.js";
 import { overview } from "./overview.js";
 import { button, dialog, heading, problem } from "./parts.js";
 import { records } from "./records.js";
+import { subject, subjects } from "./schemas.js";
 import { settings } from "./settings.js";
 import { partitions, topics, troubled } from "./topics.js";
 
@@ -30,13 +31,15 @@ const PAGES = [
   [/^groups\/([^/]+)$/, group],
   [/^nodes$/, nodes],
   [/^nodes\/([^/]+)$/, node],
+  [/^schemas$/, subjects],
+  [/^schemas\/([^/]+)$/, subject],
 ];
 // The path, name and minimum role of each section.
-const PARTS = [["", "Overview", "viewer"], ["topics", "Topics"], ["groups", "Groups"], ["nodes", "Nodes", "viewer"]];
+const PARTS = [["", "Overview", "viewer"], ["topics", "Topics"], ["groups", "Groups"], ["nodes", "Nodes", "viewer"], ["schemas", "Schemas"]];
 
 const [top, main, notice] = ["top", "page", "notice"].map((id) => document.getElementById(id));
 const path = () => location.hash.replace(/^#\/?/, "").split("?")[0];
-const parts = () => PARTS.filter(([, , role]) => known.session && hasRole(role));
+const parts = () => PARTS.filter(([to, , role]) => known.session && hasRole(role) && (to !== "schemas" || may("read", "_schemas")));
 
 // The page of the address, and the one on the screen. They differ until the first has its data.
 let wanted, shown;
@@ -99,7 +102,7 @@ function fail(error) {
     trouble = [lines, h("p.quiet", {}, `What you see is from ${new Date(shown.at).toLocaleTimeString("sv")}, ${age(ms / 1000)} ago.`)];
     main.classList.add("stale");
   } else {
-    const back = /^(groups|nodes)\//.exec(path())?.[1] ?? "topics";
+    const back = /^(groups|nodes|schemas)\//.exec(path())?.[1] ?? "topics";
     const link = error.status < 500 && h("p", {}, h("a", { href: `#/${back}` }, `Show all ${back}`));
     show({ title, draw: () => [heading(title ?? "This page can't be shown"), h("div.card.reason", {}, lines, link)] });
   }

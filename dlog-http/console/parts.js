@@ -56,7 +56,7 @@ export const sought = (query) => query.contains ?? query.prefix;
 
 let typing;
 
-// The fields above a list of topics or groups.
+// The fields above a list.
 export function finder(what, query, orders) {
   const go = (changes) => location.replace(here({ ...changes, after: "", skip: 0 }));
   const oninput = ({ target }) => {
@@ -65,7 +65,7 @@ export function finder(what, query, orders) {
   };
   return h("div.bar", {},
     field(`Find a ${what}`, "contains", { type: "search", value: sought(query), placeholder: "Any part of its name", oninput }),
-    choice("Sorted by", query.sort, orders.map((order) => [order]), (sort) => go({ sort })));
+    orders && choice("Sorted by", query.sort, orders.map((order) => [order]), (sort) => go({ sort })));
 }
 
 export const figure = (name, value, kind = "") => h("div.card", {}, h("dt", {}, name), h(`dd.value.${kind}`, {}, value));

@@ -31,6 +31,15 @@ pub trait Authenticator: Send + Sync {
         self.authenticate(credentials)
     }
 
+    /// As [`Authenticator::authenticate`], for a request that is answered from what any caller has read
+    /// of this topic. A gateway with several callers also checks that this one may read it.
+    ///
+    /// # Errors
+    /// Why the request is refused.
+    fn authenticate_reader(&self, credentials: Credentials, _topic: &str) -> Result<Identity, ErrorDetail> {
+        self.authenticate(credentials)
+    }
+
     /// Whether requests need no token.
     fn is_open(&self) -> bool {
         false

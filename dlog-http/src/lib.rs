@@ -7,6 +7,7 @@ mod accept;
 pub mod authenticator;
 mod body;
 mod callers;
+mod child;
 mod cluster;
 mod connection;
 mod console;
@@ -28,6 +29,7 @@ mod read;
 mod recent;
 mod reconnect;
 mod recoveries;
+mod registry;
 mod response;
 mod routes;
 mod search;
@@ -41,6 +43,7 @@ mod write;
 
 pub use connection::{begins_request, serve};
 pub use decoded::child::decode_piped;
+pub use registry::parser::parse_piped;
 
 use crate::settings::{HttpConfig, HttpMode};
 use accept::names;
@@ -55,9 +58,11 @@ use dlog_format::schemas::settings::RegistryConfig;
 use dlog_memory::Memory;
 use dlog_protocol::bearer::Bearer;
 use dlog_protocol::token::NotAToken;
+use dlog_registry::SchemaRegistry;
 use guard::Guard;
 use problem::Problem;
-use response::HttpResult;
+use registry::parser::ChildParser;
+use response::{HttpResponse, HttpResult};
 use routes::Call;
 use session::Cookie;
 use std::sync::Arc;
@@ -128,6 +133,8 @@ pub struct Gateway {
     searches: Arc<Semaphore>,
     unpackers: Arc<Semaphore>,
     registry: Arc<Registry>,
+    /// It is served unless the schemas are at the URL of another registry.
+    schemas: Option<SchemaRegistry>,
     decodings: Arc<Semaphore>,
     decoders: Arc<Semaphore>,
 }
@@ -156,6 +163,8 @@ impl Gateway {
 
     fn new(callers: Callers, cookie: Cookie, cluster_name: String, registry: RegistryConfig) -> Gateway {
         let limit = |most| Arc::new(Semaphore::new(most));
+        let parser = Arc::new(ChildParser::default());
+        let (registry, schemas) = SchemaRegistry::new(registry, parser, dlog_registry::Host::Gateway, 2 * TIMEOUT);
         Gateway {
             mode: HttpMode::On,
             guard: Guard::default(),
@@ -174,7 +183,8 @@ impl Gateway {
             light_readers: limit(LIGHT_READERS_MAX),
             searches: limit(SEARCHES_MAX),
             unpackers: limit(UNPACKERS_MAX),
-            registry: Registry::new(registry),
+            registry,
+            schemas,
             decodings: limit(DECODINGS_MAX),
             decoders: limit(1),
         }
@@ -196,7 +206,8 @@ impl Gateway {
             return Ok(allowed);
         }
         self.guard.check_site(head)?;
-        let (route, names) = routes::find(&head.method, head.uri.path())?;
+        let is_registry = dlog_registry::api::has_path(head.uri.path());
+        let route = (!is_registry).then(|| routes::find(&head.method, head.uri.path())).transpose()?;
         let mut credentials = session::credentials(head);
         // A page under a foreign host name has no cookie, so the name matters only without authentication.
         if is_open {
@@ -205,9 +216,10 @@ impl Gateway {
             // A proxy may have a login of its own in that header.
             credentials.token = self.cookie.read(head).or(credentials.token);
         }
-        let identity = match route.path {
-            "ids" => authenticator.authenticate_for_ids(credentials),
-            _ => authenticator.authenticate(credentials),
+        let identity = match route.as_ref().map(|(route, _)| route.path) {
+            Some("ids") => authenticator.authenticate_for_ids(credentials),
+            Some(_) => authenticator.authenticate(credentials),
+            None => authenticator.authenticate_reader(credentials, registry::topic(self)?),
         };
         let found = identity.map_err(Error::new).and_then(|who| self.callers.find(who));
         if found.is_err() {
@@ -215,7 +227,10 @@ impl Gateway {
         }
         let caller = found?;
         authenticator.admitted();
-        route.run(Call::new(Arc::clone(self), caller, is_open, names, head, body)?).await
+        match route {
+            Some((route, names)) => route.run(Call::new(Arc::clone(self), caller, is_open, names, head, body)?).await,
+            None => registry::answer(self, caller, head, body::Upload::new(head, body, &self.memory.uploads)?).await,
+        }
     }
 }
 
@@ -241,7 +256,7 @@ where
             // An allowed page must be able to read this too, or its event streams give up.
             let guard = Guard::new(&config.origins, &[]);
             let problem = Problem::unavailable(authenticator.refusal().unwrap_or("the node is still starting"));
-            let answer = guard.preflight(&head).unwrap_or_else(|| reconnect::response_to(&head, problem));
+            let answer = guard.preflight(&head).unwrap_or_else(|| refusal(&head, problem));
             return guard.share(&head, answer).into_http(&head, None).await;
         }
     };
@@ -249,14 +264,20 @@ where
         Some(why) => Err(Problem::unavailable(why)),
         None => gateway.handle(&*authenticator, &head, body).await,
     };
-    let mut answer = answered.unwrap_or_else(|problem| reconnect::response_to(&head, problem));
+    let mut answer = answered.unwrap_or_else(|problem| refusal(&head, problem));
     answer = match head.method.is_safe() {
-        true => {
-            answer.try_counted(&gateway.memory.answers).unwrap_or_else(|error| Problem::from(error).into_response())
-        }
+        true => answer.try_counted(&gateway.memory.answers).unwrap_or_else(|error| refusal(&head, error.into())),
         false => answer.counted(&gateway.memory.answers).await,
     };
     gateway.guard.share(&head, answer).into_http(&head, Some(&gateway.memory)).await
+}
+
+/// An error in the form that the request's client expects.
+fn refusal(head: &Parts, problem: Problem) -> HttpResponse {
+    match head.uri.path().starts_with("/v1/") {
+        true => reconnect::response_to(head, problem),
+        false => registry::response_to(head, problem),
+    }
 }
 
 /// A proxy that replaces `/dlog` by `/` turns `/dlog/app.js` into `//app.js`.

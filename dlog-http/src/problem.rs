@@ -228,6 +228,11 @@ impl Problem {
         Error::new(ErrorDetail::new(ErrorCode::Timeout, Stage::Service, outcome, text)).into()
     }
 
+    /// Its message and its next step.
+    pub fn text(&self) -> String {
+        self.next.map_or_else(|| self.detail.message.clone(), |next| format!("{}; {next}", self.detail.message))
+    }
+
     pub fn outcome(&self) -> Outcome {
         self.detail.outcome
     }
@@ -298,13 +303,22 @@ impl Problem {
         let json = self.to_json();
         let answer = HttpResponse::new(PROBLEM, json_line(&json)).with_status(self.status);
         match self.status {
-            StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS => {
-                answer.with("retry-after", RETRY_AFTER_SECONDS)
-            }
             StatusCode::METHOD_NOT_ALLOWED => answer.with("allow", json.allow.unwrap_or_default()),
+            _ => answer.with_advice(),
+        }
+    }
+}
+
+impl HttpResponse {
+    /// Adds the headers that say what to do after its status.
+    pub fn with_advice(self) -> HttpResponse {
+        match self.status {
+            StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS => {
+                self.with("retry-after", RETRY_AFTER_SECONDS)
+            }
             // Basic is accepted too, but offering it would make browsers ask for a password.
-            StatusCode::UNAUTHORIZED => answer.with("www-authenticate", "Bearer"),
-            _ => answer,
+            StatusCode::UNAUTHORIZED => self.with("www-authenticate", "Bearer"),
+            _ => self,
         }
     }
 }

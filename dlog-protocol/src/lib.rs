@@ -39,3 +39,6 @@ pub use dlog_core::Acks;
 /// The compiled .proto files, for gRPC reflection and for programs that read the protocol at run
 /// time.
 pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/dlog_descriptor.bin"));
+
+/// The header in which the answer to `WhoAmI` has the cluster's feature level.
+pub const FEATURE_LEVEL_HEADER: &str = "dlog-feature-level";

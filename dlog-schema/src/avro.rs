@@ -7,10 +7,11 @@ mod encode;
 mod logical;
 mod parse;
 mod resolve;
+mod spelling;
 
 pub use decode::decode;
 pub use encode::encode;
-pub use parse::{full_name, is_primitive};
+pub use spelling::{canonical, without_comments};
 
 use crate::times::Temporal;
 use crate::{FieldType, Forms, TopField};

@@ -17,7 +17,7 @@ pub enum Mismatch {
 }
 
 /// How the properties of JSON Schema are compared.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum JsonPolicy {
     /// An open object can't gain a property, since old data may have that name with another type.
     #[default]

@@ -19,9 +19,11 @@ mod times;
 mod types;
 mod varint;
 
+pub use avro::without_comments;
 pub use compatibility::{JsonPolicy, Mismatch};
 pub use error::Error;
 pub use frame::{Frame, SchemaId};
+pub use spelling::Fingerprint;
 pub use times::Temporal;
 pub use types::{FieldType, Forms, TopField};
 
@@ -168,7 +170,7 @@ impl Codec {
             (Compiled::Json(own), Compiled::Json(writer)) => json::can_read(own, writer, policy),
             _ => {
                 let [own, writer] = [self, writer].map(|codec| codec.kind().name());
-                compatibility::incompatible(format!("a {own} schema can't read {writer} data"))
+                compatibility::incompatible(format!("a schema of type {own} can't read data of type {writer}"))
             }
         }
     }

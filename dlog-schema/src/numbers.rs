@@ -18,6 +18,12 @@ struct Exact {
     exponent: i64,
 }
 
+/// One spelling for all texts of a number.
+pub fn canonical(text: &str) -> Option<String> {
+    let Exact { is_negative, digits, exponent } = Exact::parse(text).ok()?;
+    Some(format!("{}{digits:0>1}e{exponent}", if is_negative { "-" } else { "" }))
+}
+
 impl Exact {
     fn parse(text: &str) -> Result<Exact> {
         let wrong = || Error::new(format!("{:.60} is not a finite number", format!("{text:?}")));

@@ -11,10 +11,14 @@ mod files;
 mod forms;
 mod link;
 mod paths;
+mod print;
+mod reflected;
 mod resolve;
+mod spelling;
 mod wire;
 
-pub use files::after_string;
+pub use files::missing_imports;
+pub use spelling::{as_descriptor, as_text, canonical};
 
 use crate::error::{Error, Result};
 use crate::{FieldType, Forms, Schema, Temporal, TopField};

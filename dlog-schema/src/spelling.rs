@@ -1,115 +1,94 @@
 //! Whether two texts are one schema. Each client and registry spells a schema in its own way.
 
-use crate::avro::{full_name, is_primitive};
-use crate::{Kind, nesting};
+use crate::error::{Error, Result};
+use crate::{Kind, Schema, avro, limits, nesting, numbers, protobuf};
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use sha2::{Digest, Sha256};
+use std::borrow::Cow;
 
-impl Kind {
-    /// Spaces and the order of JSON's keys don't count, nor do Protobuf's comments and the way in which Avro
-    /// writes a name.
-    pub fn is_same(self, one: &str, other: &str) -> bool {
-        let json = |text: &str| {
-            let mut json = nesting::parse_schema(text).ok()?;
-            if self == Kind::Avro {
-                respell_avro(&mut json, "");
+/// It is equal for all spellings of a schema. Another version of dlog may compute another one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Fingerprint {
+    pub content: [u64; 2],
+    /// In Protobuf, the entries of maps may be declared before other nested messages. That changes
+    /// the indexes by which Java's records name those. It is 0 if no index changes.
+    pub indexes: u64,
+}
+
+impl Schema {
+    /// Spaces, comments and the order of JSON's keys don't count, nor does the way in which a type
+    /// is named. Avro's references count by their content, and the others not at all.
+    ///
+    /// # Errors
+    /// If the text can't be parsed.
+    pub fn fingerprint(&self) -> Result<Fingerprint> {
+        limits::check_schema(self.bytes(), self.references.len())?;
+        let (text, indexes) = match self.kind {
+            Kind::Avro => (canonical_json(avro::canonical(self).map_err(invalid)?), None),
+            Kind::Json => (canonical_json(nesting::parse_schema(&self.text).map_err(invalid)?), None),
+            Kind::Protobuf => protobuf::canonical(self).map_err(invalid)?,
+        };
+        let indexes = indexes.map_or(0, |indexes| self.hash(&indexes)[0]);
+        Ok(Fingerprint { content: self.hash(&text), indexes })
+    }
+
+    fn hash(&self, text: &str) -> [u64; 2] {
+        let digest = Sha256::new().chain_update(self.kind.name()).chain_update(text).finalize();
+        let (words, _) = digest.as_chunks();
+        [words[0], words[1]].map(u64::from_be_bytes)
+    }
+
+    /// The text in a form that every client reads: a `.proto` file in place of a descriptor, and
+    /// Avro without comments.
+    ///
+    /// # Errors
+    /// If a descriptor is invalid.
+    pub fn portable_text(&self) -> Result<Cow<'_, str>> {
+        Ok(match self.kind {
+            Kind::Avro => avro::without_comments(&self.text),
+            Kind::Json => Cow::Borrowed(&self.text),
+            Kind::Protobuf => protobuf::as_text(self).map_err(invalid)?,
+        })
+    }
+
+    /// The imports of a `.proto` file that are neither its references nor built in.
+    pub fn missing_imports(&self) -> Vec<String> {
+        if self.kind == Kind::Protobuf { protobuf::missing_imports(self) } else { Vec::new() }
+    }
+
+    /// The descriptor of a `.proto` file in base64. Other schemas stay as they are.
+    ///
+    /// # Errors
+    /// If the file can't be parsed.
+    pub fn serialized(&self) -> Result<Cow<'_, str>> {
+        match self.kind {
+            Kind::Protobuf => protobuf::as_descriptor(self).map(Cow::Owned).map_err(invalid),
+            Kind::Avro | Kind::Json => Ok(Cow::Borrowed(&self.text)),
+        }
+    }
+}
+
+fn invalid(why: Error) -> Error {
+    Error::new(format!("the schema is invalid: {:.500}", why.to_string()))
+}
+
+fn canonical_json(mut json: Value) -> String {
+    respell_numbers(&mut json);
+    json.sort_all_objects();
+    json.to_string()
+}
+
+/// Java writes 0.00001 back as 1.0E-5.
+fn respell_numbers(json: &mut Value) {
+    match json {
+        Value::Number(number) => {
+            if let Some(canonical) = numbers::canonical(number.as_str()).and_then(|text| text.parse().ok()) {
+                *number = canonical;
             }
-            Some(json)
-        };
-        match self {
-            _ if one == other => true,
-            Kind::Protobuf => proto_tokens(one).eq(proto_tokens(other)),
-            Kind::Avro | Kind::Json => json(one).is_some_and(|one| json(other) == Some(one)),
         }
-    }
-}
-
-/// The words, strings and signs of a `.proto` file.
-fn proto_tokens(mut text: &str) -> impl Iterator<Item = &str> {
-    let is_word = |sign: char| sign.is_ascii_alphanumeric() || sign == '_';
-    std::iter::from_fn(move || {
-        text = after_comments(text);
-        let first = text.chars().next()?;
-        let rest = match first {
-            '"' | '\'' => crate::protobuf::after_string(&text[1..], &text[..1]),
-            _ if is_word(first) => text.trim_start_matches(is_word),
-            _ => &text[first.len_utf8()..],
-        };
-        let token = &text[..text.len() - rest.len()];
-        text = rest;
-        Some(token)
-    })
-}
-
-fn after_comments(mut text: &str) -> &str {
-    loop {
-        text = text.trim_start();
-        let end = match text.get(..2) {
-            Some("//") => "\n",
-            Some("/*") => "*/",
-            _ => return text,
-        };
-        text = text[2..].split_once(end).map_or("", |(_, after)| after);
-    }
-}
-
-/// Gives every type its full name, and writes `{"type":"int"}` as `"int"`.
-fn respell_avro(json: &mut Value, namespace: &str) {
-    let object = match json {
-        Value::String(name) if !is_primitive(name) => return *name = full_name(name, namespace),
-        Value::Array(branches) => return branches.iter_mut().for_each(|branch| respell_avro(branch, namespace)),
-        Value::Object(object) => object,
-        _ => return,
-    };
-    let inner = match object.get("type").and_then(Value::as_str) {
-        Some("array") => "items",
-        Some("map") => "values",
-        Some("record" | "error" | "enum" | "fixed") => "fields",
-        _ => "type",
-    };
-    if inner != "fields" {
-        object.get_mut(inner).into_iter().for_each(|inner| respell_avro(inner, namespace));
-        if inner == "type" && object.len() == 1 {
-            *json = json["type"].take();
-        }
-        return;
-    }
-    let own = object.remove("namespace");
-    let name = object.get("name").and_then(Value::as_str).unwrap_or_default();
-    let name = full_name(name, own.as_ref().and_then(Value::as_str).unwrap_or(namespace));
-    for field in object.get_mut("fields").and_then(Value::as_array_mut).into_iter().flatten() {
-        let namespace = name.rsplit_once('.').map_or("", |(namespace, _)| namespace);
-        field.get_mut("type").into_iter().for_each(|kind| respell_avro(kind, namespace));
-    }
-    object.insert("name".to_owned(), name.into());
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_the_spelling_does_not_count() {
-        let record =
-            |name: &str, kind: &str| format!(r#"{{"type":"record",{name},"fields":[{{"name":"a","type":{kind}}}]}}"#);
-        let (full, apart) = (r#""name":"x.U""#, r#""name":"U","namespace":"x""#);
-        for (one, other, is_same) in [
-            (record(full, r#""int""#), record(apart, r#"{"type":"int"}"#), true),
-            (record(full, r#"["null","U"]"#), record(apart, r#"["null","x.U"]"#), true),
-            (record(full, r#"{"type":"map","values":"U"}"#), record(full, r#"{"values":"x.U","type":"map"}"#), true),
-            (record(full, r#""int""#), record(r#""name":"U""#, r#""int""#), false),
-            (record(full, r#""int""#), record(full, r#"{"type":"int","logicalType":"date"}"#), false),
-            (record(full, r#""string","default":"U""#), record(full, r#""string","default":"x.U""#), false),
-        ] {
-            assert_eq!(Kind::Avro.is_same(&one, &other), is_same, "{one} {other}");
-        }
-        for (one, other, is_same) in [
-            ("message M { int32 a = 1; }", "// ü\nmessage M{/* } */int32 a=1;}", true),
-            (r#"[default = ", "]"#, r#"[default = ","]"#, false),
-            (r#"[default = "\" //a"]"#, r#"[default = "\" //b"]"#, false),
-            ("int32 a", "int32a", false),
-            ("// a\nb", "// a b", false),
-        ] {
-            assert_eq!(Kind::Protobuf.is_same(one, other), is_same, "{one} {other}");
-        }
+        Value::Array(items) => items.iter_mut().for_each(respell_numbers),
+        Value::Object(members) => members.values_mut().for_each(respell_numbers),
+        Value::Null | Value::Bool(_) | Value::String(_) => {}
     }
 }

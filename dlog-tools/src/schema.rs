@@ -1,6 +1,8 @@
-//! `dlog schema`: shows what a schema registry has, and adds to it.
+//! `dlog schema`: shows and changes what a schema registry has.
 
 mod add;
+mod manage;
+mod session;
 
 use anyhow::anyhow;
 use dlog_client::Client;
@@ -10,6 +12,7 @@ use dlog_format::out;
 use dlog_format::schemas::settings::RegistryArgs;
 use dlog_format::schemas::{Name, Registry, Schemas};
 use serde_json::json;
+use session::Session;
 use std::time::Duration;
 
 #[derive(clap::Subcommand, Debug)]
@@ -25,6 +28,15 @@ pub enum SchemaCommand {
         #[command(flatten)]
         args: SchemaArgs,
     },
+    /// Delete a subject or one of its versions. Their records still decode, unless it is permanent
+    Delete(manage::DeleteArgs),
+    /// Show or set the compatibility level and the mode, of a subject or of the registry
+    Config(manage::ConfigArgs),
+    /// Take over the topic of another registry, once that is stopped
+    Adopt(manage::AdoptArgs),
+    /// Parse schemas for a node's registry
+    #[command(hide = true)]
+    ParsePiped,
     /// Decode records for a node's HTTP API
     #[command(hide = true)]
     DecodePiped,
@@ -45,6 +57,10 @@ pub fn run(command: SchemaCommand) -> anyhow::Result<Exit> {
         SchemaCommand::Add(args) => add::run(args),
         SchemaCommand::List(args) => runtime::run_until_interrupted(list(args)),
         SchemaCommand::Show { schema, args } => runtime::run_until_interrupted(show(schema, args)),
+        SchemaCommand::Delete(args) => manage::delete(args),
+        SchemaCommand::Config(args) => manage::config(args),
+        SchemaCommand::Adopt(args) => manage::adopt(args),
+        SchemaCommand::ParsePiped => dlog_http::parse_piped().map(|()| Exit::Done),
         SchemaCommand::DecodePiped => dlog_http::decode_piped().map(|()| Exit::Done),
     }
 }
@@ -54,20 +70,8 @@ pub(super) fn open(registry: &std::sync::Arc<Registry>, client: &Client, patienc
     registry.open(client.clone(), patience, Box::new(|text| out::note(format!("warning: {text}"))))
 }
 
-impl SchemaArgs {
-    async fn open(&self) -> anyhow::Result<Schemas> {
-        let registry = Registry::new(self.registry.read(self.client.timeout())?);
-        // A URL needs no cluster.
-        let client = match registry.is_topic() {
-            true => self.client.connect().await?,
-            false => Client::lazy(dlog_client::ClientOptions::new(self.client.servers()), None)?,
-        };
-        Ok(open(&registry, &client, Some(self.client.timeout())))
-    }
-}
-
 async fn list(args: SchemaArgs) -> anyhow::Result<Exit> {
-    let subjects = args.open().await?.subjects().await?;
+    let subjects = Session::open(&args).await?.schemas.subjects().await?;
     match args.output.is_json() {
         true => out::json(&json!({"subjects": subjects}))?,
         false => subjects.iter().try_for_each(|subject| out::line(&dlog_core::text::escape(subject)))?,
@@ -76,7 +80,7 @@ async fn list(args: SchemaArgs) -> anyhow::Result<Exit> {
 }
 
 async fn show(name: Name, args: SchemaArgs) -> anyhow::Result<Exit> {
-    let found = args.open().await?.find(&name).await?;
+    let found = Session::open(&args).await?.schemas.find(&name).await?;
     let found = found.map_err(|why| anyhow!("{why}\nnext: `dlog schema list` shows the subjects"))?;
     if !args.output.is_json() {
         return out::line(found.schema.trim_end()).map(|()| Exit::Done);

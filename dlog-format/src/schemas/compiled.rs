@@ -39,7 +39,7 @@ impl Compiled {
 }
 
 /// Reads a file of `--proto-path`. Its name comes from a client, and must not leave the folder.
-fn import(folder: &Path, name: &str) -> Option<String> {
+pub fn import(folder: &Path, name: &str) -> Option<String> {
     let is_plain = Path::new(name).components().all(|part| matches!(part, Component::Normal(_)));
     let path = folder.join(name).canonicalize().ok().filter(|path| is_plain && path.is_file())?;
     let file =

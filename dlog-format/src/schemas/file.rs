@@ -25,6 +25,7 @@ fn text_of(path: &Path) -> anyhow::Result<String> {
 }
 
 fn kind_of(path: &Path, text: &str) -> Kind {
+    let text = &*dlog_schema::without_comments(text);
     let is_avro = |json: Value| {
         let is_only_in_avro =
             |name: &str| "record enum fixed map int long float double bytes".split(' ').any(|it| it == name);

@@ -1,11 +1,15 @@
 //! How registries name a schema, and how they write one.
 
 use crate::records::framing::Part;
-use dlog_schema::{Kind, Schema, SchemaId};
+use dlog_client::Header;
+use dlog_schema::{Fingerprint, Kind, SchemaId};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::fmt;
 use std::str::FromStr;
+use std::sync::OnceLock;
+
+const FINGERPRINT_HEADER: &str = "dlog.fingerprint";
 
 /// How a schema is asked for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,27 +54,45 @@ impl fmt::Display for Name {
     }
 }
 
-/// A schema as registries write it, in their topic and in their answers.
-#[derive(Clone, Debug, Deserialize)]
+/// A schema as registries write it, in their topic, their requests and their answers.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Registered {
     pub id: Option<u32>,
     pub subject: Option<String>,
     pub version: Option<u32>,
     pub schema: String,
-    #[serde(rename = "schemaType")]
     schema_type: Option<String>,
     references: Option<Vec<Reference>>,
-    pub(super) deleted: Option<bool>,
-    #[serde(rename = "ruleSet")]
-    rule_set: Option<RuleSet>,
+    deleted: Option<bool>,
+    metadata: Option<Box<Value>>,
+    rule_set: Option<Box<RuleSet>>,
+    #[serde(skip)]
+    guid: OnceLock<u128>,
+    /// It is set once the schema was parsed, and to `None` if that has failed.
+    #[serde(skip)]
+    pub fingerprint: OnceLock<Option<Fingerprint>>,
 }
 
-/// The rules that Confluent's serializers apply to each record.
 #[derive(Clone, Debug, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[serde(try_from = "Value")]
 struct RuleSet {
-    domain_rules: Option<Vec<Rule>>,
-    encoding_rules: Option<Vec<Rule>>,
+    json: Value,
+    /// Those that Confluent's serializers apply to each record.
+    applied: Vec<Rule>,
+}
+
+impl TryFrom<Value> for RuleSet {
+    type Error = serde_json::Error;
+
+    fn try_from(json: Value) -> Result<RuleSet, serde_json::Error> {
+        let mut applied = Vec::new();
+        for list in ["domainRules", "encodingRules"] {
+            applied.extend(Option::<Vec<Rule>>::deserialize(&json[list])?.into_iter().flatten());
+        }
+        applied.retain(|rule| rule.disabled != Some(true));
+        Ok(RuleSet { json, applied })
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -88,43 +110,91 @@ impl Rule {
     }
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, serde::Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, serde::Serialize)]
 pub struct Reference {
-    pub(super) name: String,
-    pub(super) subject: String,
+    pub name: String,
+    pub subject: String,
     /// -1 stands for the newest.
-    pub(super) version: i64,
+    pub version: i64,
 }
 
 impl Registered {
-    /// One that is still to be added.
-    pub(super) fn new(subject: &str, Schema { kind, text, .. }: Schema, references: Vec<Reference>) -> Registered {
+    /// One that has no place yet.
+    pub fn new(kind: Kind, schema: String, references: Vec<Reference>) -> Registered {
+        let schema_type = (kind != Kind::Avro).then(|| kind.name().to_uppercase());
+        Registered { schema, schema_type, references: Some(references), ..Registered::default() }
+    }
+
+    /// The same schema as a version that isn't deleted.
+    pub fn placed(&self, subject: &str, version: u32, id: u32) -> Registered {
         Registered {
-            id: None,
             subject: Some(subject.to_owned()),
-            version: None,
-            schema: text,
-            schema_type: (kind != Kind::Avro).then(|| kind.name().to_uppercase()),
-            references: (!references.is_empty()).then_some(references),
+            version: Some(version),
+            id: Some(id),
             deleted: None,
-            rule_set: None,
+            ..self.clone()
         }
     }
 
+    pub fn softly_deleted(&self) -> Registered {
+        Registered { deleted: Some(true), ..self.clone() }
+    }
+
+    pub fn with_references(self, references: Vec<Reference>) -> Registered {
+        Registered { references: Some(references), guid: OnceLock::new(), fingerprint: OnceLock::new(), ..self }
+    }
+
+    /// Its subject and version. All in a topic have both.
+    pub fn place(&self) -> (String, u32) {
+        (self.subject.clone().unwrap_or_default(), self.version.unwrap_or_default())
+    }
+
+    pub fn is_deleted(&self) -> bool {
+        self.deleted == Some(true)
+    }
+
+    pub fn guid(&self) -> u128 {
+        *self.guid.get_or_init(|| super::guid::of(self))
+    }
+
+    pub fn metadata(&self) -> Option<&Value> {
+        self.metadata.as_deref()
+    }
+
+    pub fn rule_set(&self) -> Option<&Value> {
+        self.rule_set.as_ref().map(|set| &set.json)
+    }
+
     /// Adds the schema to an object. As registries do, it leaves out what has its default.
-    pub(super) fn write_members(&self, object: &mut Value) {
-        if let Some(kind) = &self.schema_type {
+    pub fn write_members(&self, object: &mut Value) {
+        if let Some(kind) = self.schema_type.as_ref().filter(|_| self.kind() != Ok(Kind::Avro)) {
             object["schemaType"] = json!(kind);
         }
-        if let Some(references) = &self.references {
-            object["references"] = json!(references);
+        if !self.references().is_empty() {
+            object["references"] = json!(self.references());
+        }
+        for (name, member) in [("metadata", self.metadata()), ("ruleSet", self.rule_set())] {
+            member.into_iter().for_each(|member| object[name] = member.clone());
         }
         object["schema"] = json!(self.schema);
     }
 
+    /// With this header, readers of the same version of dlog needn't parse the schema to compare it.
+    pub fn fingerprint_header(&self) -> Option<Header> {
+        let value = json!([env!("CARGO_PKG_VERSION"), (*self.fingerprint.get()?)?]);
+        Some(Header { key: FINGERPRINT_HEADER.to_owned(), value: Some(value.to_string().into()) })
+    }
+
+    pub(super) fn read_fingerprint(&mut self, headers: &[Header]) {
+        let value = headers.iter().find(|header| header.key == FINGERPRINT_HEADER).and_then(|it| it.value.as_deref());
+        if let Some(Ok((env!("CARGO_PKG_VERSION"), fingerprint))) = value.map(serde_json::from_slice::<(&str, _)>) {
+            self.fingerprint = OnceLock::from(Some(fingerprint));
+        }
+    }
+
     pub fn kind(&self) -> Result<Kind, String> {
         match self.schema_type.as_deref() {
-            None | Some("AVRO") => Ok(Kind::Avro),
+            None | Some("" | "AVRO") => Ok(Kind::Avro),
             Some("PROTOBUF") => Ok(Kind::Protobuf),
             Some("JSON") => Ok(Kind::Json),
             Some(other) => Err(format!("the schema has the unknown type {other:.40}")),
@@ -137,23 +207,21 @@ impl Registered {
 
     /// Those that aren't disabled.
     pub(super) fn rules(&self) -> Vec<Rule> {
-        let all = self.rule_set.iter().flat_map(|set| [&set.domain_rules, &set.encoding_rules]).flatten().flatten();
-        all.filter(|rule| rule.disabled != Some(true)).cloned().collect()
+        self.rule_set.as_ref().map(|set| set.applied.clone()).unwrap_or_default()
     }
 
-    /// Whether both are one schema. Each registry spells it in its own way.
-    pub(super) fn is_like(&self, other: &Registered) -> bool {
-        let is_same = |kind: Kind| other.kind() == Ok(kind) && kind.is_same(&self.schema, &other.schema);
-        self.references() == other.references() && self.rules() == other.rules() && self.kind().is_ok_and(is_same)
+    /// Whether both are one schema in one spelling.
+    pub fn is_identical(&self, other: &Registered) -> bool {
+        self.schema == other.schema && self.kind() == other.kind() && self.references() == other.references()
     }
 
     /// Its context and the rest of its subject, unless it is in the default context.
-    pub(super) fn in_context(&self) -> Option<(&str, &str)> {
+    pub fn in_context(&self) -> Option<(&str, &str)> {
         self.subject.as_deref()?.strip_prefix(":.")?.split_once(':')
     }
 
     /// The name of one of its references. A subject without a context is in its own.
-    pub(super) fn name_of(&self, Reference { subject, version, .. }: &Reference) -> Name {
+    pub fn name_of(&self, Reference { subject, version, .. }: &Reference) -> Name {
         let own = self.in_context();
         let context = own.filter(|_| !subject.starts_with(":.")).map(|(context, _)| format!(":.{context}:"));
         Name::Subject(context.unwrap_or_default() + subject, u32::try_from(*version).ok())

@@ -1,6 +1,5 @@
 //! [`Api`]: the REST API of Confluent's schema registry, which the others have too.
 
-use super::adding::Added;
 use super::settings::Endpoint;
 use super::{Answer, Cause, Name, Registered, RegistryError};
 use dlog_core::limits::MIB;
@@ -10,23 +9,24 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
 use reqwest::{Client, Response, StatusCode, redirect};
 use serde::de::{DeserializeOwned, IgnoredAny};
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::OnceCell;
 
+pub use reqwest::Method;
+
 /// How long an id counts as unknown.
-pub const UNKNOWN_FOR: Duration = Duration::from_secs(10);
+pub(super) const UNKNOWN_FOR: Duration = Duration::from_secs(10);
 /// Room for the largest schema with its escapes, or for a long list of subjects.
 const ANSWER_BYTES_MAX: usize = 32 * MIB;
 const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
 
-#[derive(serde::Deserialize)]
-struct Placed {
-    id: u32,
-    version: Option<u32>,
+/// A name as a segment of a path.
+pub fn escaped(name: &str) -> String {
+    utf8_percent_encode(name, ESCAPED).to_string()
 }
 
 pub struct Api {
@@ -36,7 +36,7 @@ pub struct Api {
 }
 
 impl Api {
-    pub fn new(endpoint: Endpoint) -> Api {
+    pub(super) fn new(endpoint: Endpoint) -> Api {
         Api { endpoint, client: OnceCell::new(), is_registry: OnceCell::new() }
     }
 
@@ -86,31 +86,19 @@ impl Api {
         Ok(subjects)
     }
 
-    /// Registers a schema, unless the subject has it. The registry judges its compatibility.
-    pub async fn add(&self, subject: &str, new: &Registered) -> Result<Added, RegistryError> {
-        let (path, mut body) = (format!("subjects/{}", utf8_percent_encode(subject, ESCAPED)), json!({}));
-        new.write_members(&mut body);
-        // Whatever makes this fail, the registration says it better.
-        let look_up = || async { self.read::<Placed>(self.send(&path, Some(&body)).await.ok()?).await.ok()? };
-        if let Some(Placed { id, version }) = look_up().await {
-            return Ok(Added { id, version, is_new: false });
-        }
-        let response = self.send(&format!("{path}/versions"), Some(&body)).await?;
-        if let StatusCode::CONFLICT | StatusCode::UNPROCESSABLE_ENTITY | StatusCode::BAD_REQUEST = response.status() {
-            let refusal: Value = self.body(response).await?;
-            let why = dlog_core::text::escape(refusal["message"].as_str().unwrap_or_default());
-            return Err(self.error(
-                Cause::Other,
-                &format!("refuses it: {why:.2000}"),
-                "the schema, or use another subject",
-            ));
-        }
-        let missing = || self.error(Cause::Other, "has no subjects", "the path in --schema-registry");
-        let Placed { id, mut version } = self.read(response).await?.ok_or_else(missing)?;
-        if version.is_none() {
-            version = look_up().await.and_then(|found| found.version);
-        }
-        Ok(Added { id, version, is_new: true })
+    /// The status and the body of any request's answer, unless the registry is down or refuses the login.
+    pub async fn call(&self, method: Method, path: &str, body: Option<&Value>) -> Result<(u16, Value), RegistryError> {
+        let response = self.send(method, path, body).await?;
+        let status = response.status().as_u16();
+        let body = match status {
+            400 | 404 | 405 | 409 | 422 => self.body(response).await.ok(),
+            _ => self.read(response).await?,
+        };
+        Ok((status, body.unwrap_or_default()))
+    }
+
+    pub fn url(&self) -> &str {
+        self.endpoint.url.as_str()
     }
 
     fn lacks(&self, name: &Name) -> String {
@@ -151,16 +139,15 @@ impl Api {
 
     /// `None` if the registry has nothing at this path.
     async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>, RegistryError> {
-        self.read(self.send(path, None).await?).await
+        self.read(self.send(Method::GET, path, None).await?).await
     }
 
-    /// With a body it is a POST.
-    async fn send(&self, path: &str, body: Option<&Value>) -> Result<Response, RegistryError> {
+    async fn send(&self, method: Method, path: &str, body: Option<&Value>) -> Result<Response, RegistryError> {
         let url = format!("{}/{path}", self.endpoint.url.as_str().trim_end_matches('/'));
         let client = self.client().await?;
         let request = match body {
-            Some(body) => client.post(url).header(CONTENT_TYPE, MEDIA_TYPE).body(body.to_string()),
-            None => client.get(url),
+            Some(body) => client.request(method, url).header(CONTENT_TYPE, MEDIA_TYPE).body(body.to_string()),
+            None => client.request(method, url),
         };
         let mut request = request.header(ACCEPT, format!("{MEDIA_TYPE}, application/json"));
         if let Some(login) = &self.endpoint.authorization {

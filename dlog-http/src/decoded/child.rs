@@ -1,10 +1,9 @@
-//! The process that decodes for a gateway, and how it is run. Parsers of other people work on the
-//! bytes of clients there, so a panic, a loop or a lack of memory costs one answer, and no node.
+//! The [`child`] process that decodes for a gateway, and how it is run.
 
-use crate::Gateway;
 use crate::cursor::cut;
 use crate::page::wait_for;
 use crate::problem::Problem;
+use crate::{Gateway, child};
 use dlog_client::{Header, Record, TimestampMs};
 use dlog_core::limits::MIB;
 use dlog_format::records::envelope::{Field, HeaderJson};
@@ -12,7 +11,6 @@ use dlog_format::records::format::{RecordJson, RecordView};
 use dlog_format::records::framing::{Part, UsedSchemas};
 use dlog_format::schemas::Compiled;
 use dlog_schema::{Forms, Frame, Schema, SchemaId};
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
@@ -21,13 +19,10 @@ use std::process::{Command, Stdio};
 use std::sync::mpsc;
 use std::time::Duration;
 
-/// How long a child may run, and how much memory it may use.
+/// How long a child may run.
 const TIME_MAX: Duration = Duration::from_secs(5);
-const DATA_BYTES_MAX: u64 = 512 * MIB as u64;
 /// The most bytes of decoded JSON in one answer.
 const DECODED_BYTES_MAX: usize = 16 * MIB;
-/// The most that is read from a child. Escapes make the text of a record longer than its bytes.
-const OUTPUT_BYTES_MAX: u64 = 128 * MIB as u64;
 
 /// By its [`label`]: the number and the text of each schema, or why there is none.
 pub type Texts = BTreeMap<String, Result<(Option<u32>, Schema), String>>;
@@ -109,12 +104,7 @@ impl Job {
 /// # Errors
 /// If its pipes break, or its limits can't be set.
 pub fn decode_piped() -> anyhow::Result<()> {
-    // The limit on time ends a child whose node was killed.
-    let limits = [(Resource::Data, DATA_BYTES_MAX), (Resource::Cpu, 2 * TIME_MAX.as_secs()), (Resource::Core, 0)];
-    for (resource, most) in limits {
-        let most = Some(getrlimit(resource).maximum.map_or(most, |allowed| allowed.min(most)));
-        setrlimit(resource, Rlimit { current: most, maximum: most })?;
-    }
+    child::limit_itself()?;
     let job: Job = serde_json::from_reader(io::stdin().lock())?;
     let mut codecs = BTreeMap::new();
     let mut room = DECODED_BYTES_MAX;
@@ -140,10 +130,7 @@ pub async fn run(gateway: &Gateway, job: Job) -> Result<Vec<Vec<u8>>, Problem> {
     let permit = wait_for(&gateway.decoders, "requests that decode").await?;
     let work = move || {
         let _permit = permit;
-        // The file of a running program may have been replaced by another version.
-        let own = Some(PathBuf::from("/proc/self/exe")).filter(|path| path.exists());
-        let mut command = Command::new(own.map_or_else(std::env::current_exe, Ok)?);
-        answers(command.args(["schema", "decode-piped"]).env_clear(), &job, TIME_MAX)
+        answers(&mut child::command("decode-piped")?, &job, TIME_MAX)
     };
     let answers = tokio::task::spawn_blocking(work).await.map_err(io::Error::other).and_then(|answers| answers);
     answers.map_err(|error| Problem::unavailable(&format!("can't start the process that decodes: {error}")))
@@ -170,7 +157,7 @@ fn converse(command: &mut Command, job: &Job, time_max: Duration) -> io::Result<
         let _done = done;
         // A child that has died takes no input, and then gives no output.
         let _ = serde_json::to_writer(BufWriter::new(input), job);
-        let mut output = BufReader::new(output.take(OUTPUT_BYTES_MAX));
+        let mut output = BufReader::new(output.take(child::OUTPUT_BYTES_MAX));
         let next_line = || {
             let mut line = Vec::new();
             (output.read_until(b'\n', &mut line).is_ok() && line.pop() == Some(b'\n')).then_some(line)

@@ -32,7 +32,7 @@ impl Avro {
         let mut parser = Parser { types, named: BTreeMap::new(), conflict: None };
         let mut root = 0;
         for text in schema.references.iter().map(|(_, text)| text).chain([&schema.text]) {
-            root = parser.parse(&nesting::parse_schema(text).map_err(invalid)?, "")?;
+            root = parser.parse(&nesting::parse_schema(&super::without_comments(text)).map_err(invalid)?, "")?;
         }
         Ok(Avro { types: parser.types, root, conflict: parser.conflict })
     }

@@ -5,8 +5,11 @@
 pub fn text(name: &str) -> Option<String> {
     let (package, types) = match name.strip_suffix(".proto")? {
         "confluent/meta" => {
-            ("confluent", message("Meta", "string doc|map<string, string> params|repeated string tags"))
+            let meta =
+                message("Meta", "string doc|map<string, string> params|repeated string tags|repeated Rule rules");
+            ("confluent", meta + &message("Rule", "string name|string doc|string expr|string sql"))
         }
+        "confluent/type/variant" => ("confluent.type", message("Variant", "bytes metadata|bytes value")),
         // Python's client has it in a folder of another name.
         "confluent/type/decimal" | "confluent/types/decimal" => {
             ("confluent.type", message("Decimal", "bytes value|uint32 precision|int32 scale"))
@@ -14,6 +17,24 @@ pub fn text(name: &str) -> Option<String> {
         other => ("google.type", of_google(other.strip_prefix("google/type/")?)?),
     };
     Some(format!("syntax = 'proto3'; package {package}; {types}"))
+}
+
+/// The same with the options that it declares. No record needs those, and they take long to parse.
+pub fn with_options(name: &str) -> Option<String> {
+    let mut text = text(name)?;
+    if name == "confluent/meta.proto" {
+        text.push_str("import 'google/protobuf/descriptor.proto';");
+        let places = [
+            ("File", "file"),
+            ("Message", "message"),
+            ("Field", "field"),
+            ("Enum", "enum"),
+            ("EnumValue", "enum_value"),
+        ];
+        let extend = |(place, name)| format!("extend google.protobuf.{place}Options {{ Meta {name}_meta = 1088; }}");
+        text.extend(places.map(extend));
+    }
+    Some(text)
 }
 
 fn of_google(name: &str) -> Option<String> {
@@ -44,6 +65,7 @@ fn of_google(name: &str) -> Option<String> {
             import("timestamp") + &message("Interval", "protobuf.Timestamp start_time|protobuf.Timestamp end_time")
         }
         "latlng" => message("LatLng", "double latitude|double longitude"),
+        "localized_text" => message("LocalizedText", "string text|string language_code"),
         "money" => message("Money", "string currency_code|int64 units|int32 nanos"),
         "month" => symbols(
             "Month",

@@ -1,6 +1,7 @@
 //! Parses a `.proto` file and its imports. A registry has each as text, or as a descriptor in
 //! base64.
 
+use super::reflected::ROOT;
 use super::{built_in, descriptor};
 use crate::Schema;
 use crate::error::{Error, Result};
@@ -9,7 +10,10 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use prost::Message;
 use prost_types::FileDescriptorProto;
 use protox::file::{FileResolver, GoogleFileResolver};
+use protox::prost_reflect::DescriptorPool;
 use std::collections::BTreeSet;
+
+pub const EDITIONS: &str = "editions of Protobuf are not supported; use proto2 or proto3";
 
 pub struct Files {
     /// The schema itself is the first, and has no name.
@@ -62,19 +66,45 @@ pub fn parse(schema: &Schema, import: impl Fn(&str) -> Option<String>) -> Result
     Ok(files)
 }
 
+pub fn missing_imports(schema: &Schema) -> Vec<String> {
+    let mut names = Source::parse("", &schema.text, &mut 0).map(|source| source.proto.dependency).unwrap_or_default();
+    let is_built_in =
+        |name: &str| DescriptorPool::global().get_file_by_name(name).is_some() || built_in::text(name).is_some();
+    names.retain(|name| !is_built_in(name) && schema.references.iter().all(|(known, _)| known != name));
+    names
+}
+
+/// A whole file, with its options and services.
+pub struct Source {
+    pub proto: FileDescriptorProto,
+    /// The bytes of a descriptor. Only they have its custom options.
+    pub encoded: Option<Vec<u8>>,
+}
+
 impl File {
-    /// Adds its declarations to those of the earlier files.
     fn parse(name: &str, text: &str, declarations: &mut usize) -> Result<File> {
-        if let Some(proto) = decode_descriptor(text, declarations)? {
-            return Ok(File { name: name.to_owned(), proto, origin: Origin::Descriptor });
+        let Source { proto, encoded } = Source::parse(name, text, declarations)?;
+        let origin = if encoded.is_some() { Origin::Descriptor } else { Origin::Text };
+        Ok(File { name: name.to_owned(), proto, origin })
+    }
+}
+
+impl Source {
+    /// Adds its declarations to those of the earlier files.
+    pub fn parse(name: &str, text: &str, declarations: &mut usize) -> Result<Source> {
+        if let Some(source) = decode_descriptor(text, declarations)? {
+            return Ok(source);
         }
         *declarations += count_declarations(text)?;
         limits::check_declarations(*declarations)?;
-        let parsed = protox::file::File::from_source(name, text.trim_start_matches('\u{feff}'));
-        let parsed = parsed.map_err(|error| {
-            Error::new(if name.is_empty() { error.to_string() } else { format!("{name}: {error}") })
+        let text = text.trim_start_matches('\u{feff}');
+        let parsed = protox::file::File::from_source(name, text).map_err(|error| {
+            let is_edition = crate::without_comments(text).trim_start().starts_with("edition");
+            let why = if is_edition { EDITIONS.to_owned() } else { error.to_string() };
+            Error::new(if name.is_empty() || name == ROOT { why } else { format!("{name}: {why}") })
         })?;
-        Ok(File { name: name.to_owned(), proto: layout_of(parsed.file_descriptor_proto()), origin: Origin::Text })
+        // The places of its tokens take most of the memory.
+        Ok(Source { proto: FileDescriptorProto { source_code_info: None, ..parsed.into() }, encoded: None })
     }
 }
 
@@ -92,12 +122,13 @@ fn layout_of(file: &FileDescriptorProto) -> FileDescriptorProto {
     }
 }
 
-fn decode_descriptor(text: &str, declarations: &mut usize) -> Result<Option<FileDescriptorProto>> {
+fn decode_descriptor(text: &str, declarations: &mut usize) -> Result<Option<Source>> {
     let Ok(bytes) = BASE64_STANDARD.decode(text.trim()) else { return Ok(None) };
     let Some(count) = descriptor::count_declarations(&bytes) else { return Ok(None) };
     *declarations += count;
     limits::check_declarations(*declarations)?;
-    Ok(FileDescriptorProto::decode(bytes.as_slice()).ok())
+    let decoded = FileDescriptorProto::decode(bytes.as_slice()).ok();
+    Ok(decoded.map(|proto| Source { proto, encoded: Some(bytes) }))
 }
 
 /// Counts the blocks, statements and items of lists, and checks the levels of brackets.
@@ -126,7 +157,7 @@ fn count_declarations(mut text: &str) -> Result<usize> {
 }
 
 /// As in the parser, a string ends with its line at the latest.
-pub fn after_string<'a>(text: &'a str, quote: &str) -> &'a str {
+fn after_string<'a>(text: &'a str, quote: &str) -> &'a str {
     let mut rest = text.chars();
     while let Some(next) = rest.next().filter(|next| *next != '\n' && !quote.starts_with(*next)) {
         if next == '\\' && !rest.as_str().starts_with('\n') {

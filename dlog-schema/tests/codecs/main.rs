@@ -6,6 +6,7 @@ mod compatibility;
 mod evolution;
 mod json;
 mod protobuf;
+mod spelling;
 
 use dlog_schema::{Codec, Forms, Frame, Kind, Schema};
 

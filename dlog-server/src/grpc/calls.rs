@@ -191,7 +191,12 @@ impl Services {
                 memory.resize(bytes).await.map_err(refused)?;
                 continue;
             }
-            return Ok(answer.send(self.context(), memory));
+            let mut response = answer.send(self.context(), memory);
+            if method_of(head) == "WhoAmI" {
+                let level = self.context().catalogue().level();
+                response.headers_mut().insert(dlog_protocol::FEATURE_LEVEL_HEADER, level.into());
+            }
+            return Ok(response);
         }
     }
 

@@ -8,7 +8,7 @@ use dlog_http::{Gateway, Host};
 use dlog_net::incoming::ConnectionInfo;
 use dlog_node::api::NodeContext;
 use dlog_node::api::direct_routes::DirectRoutes;
-use dlog_node::auth::{Auth, Caller};
+use dlog_node::auth::{Auth, Caller, Operation, Permission};
 use dlog_protocol::ClusterId;
 use dlog_protocol::bearer::Bearer;
 use std::sync::Arc;
@@ -89,6 +89,15 @@ impl Authenticator for NodeAuthenticator {
         let token = credentials.token.clone();
         let admitted = self.auth.log_in_for_ids(&self.connection.transport, self.connection.address(), token);
         self.identity(admitted, credentials)
+    }
+
+    fn authenticate_reader(&self, credentials: Credentials, topic: &str) -> Result<Identity, ErrorDetail> {
+        let admitted =
+            self.auth.log_in(&self.connection.transport, self.connection.address(), credentials.token.clone());
+        let caller = admitted.as_ref().ok().cloned();
+        let identity = self.identity(admitted, credentials)?;
+        caller.map_or(Ok(()), |caller| caller.may(Permission::topic(Operation::Read, topic)))?;
+        Ok(identity)
     }
 
     fn is_open(&self) -> bool {

@@ -34,6 +34,11 @@ impl FileSchema {
     /// Without `--proto-path`, imports are looked for beside the file.
     pub fn read(path: &Path, message: Option<String>, registry: &Registry) -> anyhow::Result<FileSchema> {
         let imports = registry.proto_path.clone().or_else(|| Some(Path::new(".").join(path.parent()?)));
+        anyhow::ensure!(
+            path == "-" || !matches!(path.try_exists(), Ok(false)),
+            "there is no file {}\nnext: --schema takes the file of a schema here; `--decode` finds schemas in the registry",
+            path.display()
+        );
         let compiled = Compiled::new(None, &file::read(path, None)?, imports).map_err(anyhow::Error::msg);
         let compiled = compiled.with_context(|| format!("can't use {}", path.display()))?;
         compiled.codec.path(message.as_deref())?;

@@ -54,6 +54,7 @@ mod put_back;
 mod queues;
 mod quiet;
 mod recovery;
+mod registry;
 mod removed_files;
 mod replicas;
 mod retention;

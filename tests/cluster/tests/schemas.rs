@@ -101,7 +101,7 @@ fn that_are_added_at_once_get_one_id_each_and_none_is_added_beside_a_registry() 
     add("other", 2).ok().expect_says(&["can't read the records of version 1 of subject other", "Order2 can't read"]);
 
     cluster.dlog("produce _schemas --format json --timeout 60s".split(' ')).stdin(registration("t-value", 7)).ok();
-    add("s", 4).run().expect_code(11).expect_says(&["records of a registry", "URL"]);
+    add("s", 4).run().expect_code(11).expect_says(&["records of a registry", "URL", "dlog schema adopt"]);
     cluster.finish();
 }
 

@@ -1,6 +1,7 @@
-"""The console shows Avro, Protobuf and JSON Schema as JSON, and tells binary keys apart."""
+"""The console shows Avro, Protobuf and JSON Schema as JSON, tells binary keys apart, and lists the schemas."""
 
 import base64
+import json
 
 from nodes import Nodes, dlog
 from registry import avro, registration
@@ -45,3 +46,27 @@ class Decoded(InBrowser):
         browser.expect("offset 6")
         values = [record["value"] for record in call(records)[1]["records"]]
         self.assertEqual(values[6], values[1])
+
+    def test_the_registry_shows_its_subjects_versions_and_texts(self):
+        nodes = Nodes(1)
+        self.addCleanup(nodes.stop)
+        browser, page = self.browser, f"http://{nodes.servers}/"
+        self.see(f"{page}#/schemas", "no-schemas", "There are no schemas yet", "dlog schema add")
+
+        def add(subject, text, *flags):
+            dlog(nodes.servers, "schema", "add", subject, "-", *flags, stdin=text.encode())
+
+        add("shop/part.proto", 'syntax = "proto3";\n// <b>A part</b>\nmessage Part { int32 n = 1; }')
+        add("whole", 'syntax = "proto3"; import "part.proto";', "--reference", "part.proto=shop/part.proto")
+        for default in 1, 2**63 - 1:
+            field = {"name": "n", "type": "long", "default": default}
+            add("orders-value", json.dumps({"type": "record", "name": "Order", "fields": [field]}))
+        self.see(f"{page}#/schemas", "schemas", "orders-value", "shop/part.proto", "whole")
+        self.see(f"{page}#/schemas/orders-value", "subject", f'"default": {2**63 - 1}', "AVRO", "backward")
+        self.see(f"{page}#/schemas/orders-value?version=1", "first-version", '"default": 1')
+        browser.open(f"{page}#/schemas/whole")
+        browser.expect("PROTOBUF", "shop/part.proto")
+        browser.click("td a")
+        browser.expect("// <b>A part</b>")
+        browser.open(f"{page}#/schemas/none")
+        browser.expect("Not found", "there is no subject none", "Show all schemas")

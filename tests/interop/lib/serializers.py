@@ -121,8 +121,8 @@ def of_json(client, conf):
     return Format(serializer, deserializer, order, json.dumps(order))
 
 
-def formats(url, folder, **conf):
-    client, conf = SchemaRegistryClient({"url": url}), BY_TOPIC | conf
+def formats(url, folder, login=(), **conf):
+    client, conf = SchemaRegistryClient({"url": url, **dict(login)}), BY_TOPIC | conf
     return {"avro": of_avro(client, conf), "protobuf": of_protobuf(client, conf, folder), "json": of_json(client, conf)}
 
 

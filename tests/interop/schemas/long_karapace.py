@@ -1,25 +1,15 @@
-"""Karapace runs on dlog. DLOG_KARAPACE names a Python that has it, since no package index does."""
+"""Karapace runs on dlog, and the registry of the nodes takes over from it and hands back."""
 
+import contextlib
 import json
-import os
-import subprocess
 import unittest
-import urllib.request
 
 import serializers
 from confluent_kafka.schema_registry import Schema, SchemaRegistryClient
-from nodes import Nodes, dlog, free_ports, until
+from confluent_kafka.schema_registry.error import SchemaRegistryError
+from nodes import Nodes, dlog, until
+from other_registries import KARAPACE, is_master, karapace
 from registry import EVOLVED, avro
-
-KARAPACE = os.environ.get("DLOG_KARAPACE")
-
-
-def is_master(url):
-    try:
-        with urllib.request.urlopen(f"{url}/master_available", timeout=10) as answer:
-            return json.load(answer)["master_available"]
-    except OSError:
-        return False
 
 
 @unittest.skipUnless(KARAPACE, "DLOG_KARAPACE is not set")
@@ -30,17 +20,9 @@ class Karapace(unittest.TestCase):
         return nodes
 
     def registry(self, nodes):
-        """Starts Karapace as the manual does, and returns its URL."""
-        [port] = free_ports(1)
-        settings = {"BOOTSTRAP_URI": nodes.servers, "KARAPACE_REGISTRY": "true", "REPLICATION_FACTOR": "3"}
-        settings |= {"PORT": str(port), "LOG_LEVEL": "ERROR"}
-        environment = os.environ | {f"KARAPACE_{name}": value for name, value in settings.items()}
-        process = subprocess.Popen([KARAPACE, "-m", "karapace"], env=environment, cwd=nodes.folder)
-        self.addCleanup(process.wait)
-        self.addCleanup(process.kill)
-        url = f"http://127.0.0.1:{port}"
-        until(lambda: is_master(url), "Karapace leads its group")
-        return url
+        stack = contextlib.ExitStack()
+        self.addCleanup(stack.close)
+        return stack.enter_context(karapace(nodes))
 
     def output(self, nodes, topics, source):
         """All that the commands print by this source of schemas."""
@@ -119,3 +101,29 @@ class Karapace(unittest.TestCase):
         self.assertEqual((newest["id"], newest["version"]), (7, 1))
         self.assertRaisesRegex(AssertionError, "refuses it", add, "AVRO", avro("O", other="int"), *by_url)
         self.assertRaisesRegex(AssertionError, "ended with 11", add, "late", avro("Late"))
+
+    def test_the_nodes_serve_its_schemas_adopt_them_and_hand_them_back(self):
+        nodes = self.cluster()
+        at_node = f"http://{nodes.addresses['n1']}"
+        own = SchemaRegistryClient({"url": at_node})
+        first, second, third, fourth = (Schema(avro(name, n="int"), "AVRO") for name in "ABCD")
+        with karapace(nodes) as url:
+            forms = serializers.formats(url, nodes.folder)
+            written = forms["avro"].serializer(forms["avro"].order, serializers.context("avro"))
+            number = SchemaRegistryClient({"url": url}).register_schema("first", first)
+            self.assertEqual(own.register_schema("first", first), number)
+            self.assertRaisesRegex(SchemaRegistryError, "schema adopt", own.register_schema, "second", second)
+            self.assertRaisesRegex(AssertionError, "still runs", dlog, nodes.servers, "schema", "adopt")
+        nodes.when_safe("schema", "adopt")
+        forms = serializers.formats(at_node, nodes.folder, **{"auto.register.schemas": False})
+        self.assertEqual(forms["avro"].serializer(forms["avro"].order, serializers.context("avro")), written)
+        kept, highest = own.register_schema("second", second), own.register_schema("third", third)
+        own.set_compatibility("second", "FULL")
+        own.delete_subject("third")
+        own.delete_subject("third", permanent=True)
+        dlog(nodes.servers, "topic", "compact", "_schemas", "--wait", "--timeout", "60s")
+
+        back = SchemaRegistryClient({"url": self.registry(nodes)})
+        self.assertEqual(sorted(back.get_subjects()), own.get_subjects())
+        self.assertEqual((back.register_schema("second", second), back.get_compatibility("second")), (kept, "FULL"))
+        self.assertGreater(back.register_schema("fourth", fourth), highest)

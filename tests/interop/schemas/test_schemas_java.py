@@ -20,8 +20,8 @@ RECORDED = FOLDER / "recorded.json"
 JARS = os.environ.get("DLOG_CONFLUENT")
 
 
-def judge(cases):
-    command = ["java", "-cp", f"{JARS}/*", FOLDER / "Judge.java"]
+def judge(cases, *properties):
+    command = ["java", *properties, "-cp", f"{JARS}/*", FOLDER / "Judge.java"]
     return json.loads(subprocess.check_output(command, input=json.dumps(cases, default=str).encode(), timeout=600))
 
 

@@ -20,7 +20,7 @@ use std::time::Duration;
 
 /// `retention.ms` of a topic that is being restored: a hundred years, which nobody else sets. It
 /// shows that the topic's own settings are still missing.
-const UNFINISHED_MS: &str = "3153600000000";
+const UNFINISHED_MS: &str = dlog_format::RESTORING_MS;
 
 /// The same for a restore with `--keep-offsets`.
 const UNFINISHED_KEEPING_MS: &str = "3153599999999";

@@ -2,8 +2,10 @@
 //! write fails and nothing is lost, until an operator finishes the upgrade; then the old version is
 //! refused.
 
+use crate::registry::{Api, avro, record};
 use crate::tier::{self, Folder};
 use dlog_cluster_tests::cluster::partitions;
+use dlog_cluster_tests::http::Http;
 use dlog_cluster_tests::{Cluster, Input, NodeOptions, Producing, Turn, Verb, acks, binary, skip, wait};
 use rustix::process::Signal;
 use serde_json::json;
@@ -17,6 +19,23 @@ const TIERED_STEP: usize = 1_500;
 /// Exit codes: refused as unsafe, and a node that an operator must see to.
 const UNSAFE: i32 = 11;
 const NEEDS_OPERATOR: i32 = 12;
+
+/// Returns the id that this version's command gives.
+fn add_schema(cluster: &Cluster, binary: &Path, name: &str) -> u64 {
+    let add = Verb::of(binary, &cluster.servers(), ["schema", "add", name, "-", "-o", "json", "--timeout", "60s"]);
+    add.stdin(record(name, &[])).ok().json()["id"].as_u64().expect("an id")
+}
+
+/// Returns the id that the new command gives after those of the old one.
+fn add_schemas_without_the_registry(cluster: &Cluster, old: &Path, new: &Path) -> u64 {
+    assert_eq!([add_schema(cluster, old, "A"), add_schema(cluster, old, "B")], [1, 2]);
+    let raised = add_schema(cluster, new, "C");
+    assert!(raised > 100_000, "{raised}");
+    let waiting = Http::to(&cluster.nodes[0]).ask("GET /subjects", "", "").json(503);
+    assert!(waiting["message"].as_str().is_some_and(|text| text.contains("finish-upgrade")), "{waiting}");
+    cluster.dlog(["schema", "delete", "A"]).run().expect_code(1).expect_says(&["finish-upgrade"]);
+    raised
+}
 
 /// A cluster with a store, whose nodes run these binaries.
 fn form(dir: &Path, binaries: [&Path; 3]) -> Cluster {
@@ -191,10 +210,12 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
     });
     assert_eq!(plan, wanted);
     assert_eq!(level(&cluster), before);
+    let raised = add_schemas_without_the_registry(&cluster, &old, &new);
 
     replace_each(&mut cluster, &old, &mut producing, |_, _| {});
     assert_eq!(warnings(&cluster), [""; 0]);
     tier_more(&cluster, &input, 2, &old);
+    assert_eq!(add_schema(&cluster, &old, "D"), raised + 1);
     replace_all(&mut cluster, &new, &mut producing, true);
     administer(&cluster, "again");
     replace_all(&mut cluster, &old, &mut producing, false);
@@ -209,6 +230,9 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
     assert_eq!(level(&cluster), before + 1);
     assert_eq!(warnings(&cluster), [""; 0]);
     cluster.dlog(["cluster", "finish-upgrade"]).ok().expect_says(&["no upgrade to finish"]);
+    let mut registry = Api::of(&cluster.nodes[0]);
+    assert_eq!(registry.register("again", &avro("B", &[])), 2);
+    assert!(registry.register("E", &avro("E", &[])) > raised + 100_000);
     assert_refused(&mut cluster, &old);
     tier_more(&cluster, &input, 3, &old);
 

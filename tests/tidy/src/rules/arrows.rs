@@ -29,6 +29,7 @@ const METRICS: &str = "dlog-metrics";
 const NODE: &str = "dlog-node";
 const NET: &str = "dlog-net";
 const FORMAT: &str = "dlog-format";
+const REGISTRY: &str = "dlog-registry";
 const HTTP: &str = "dlog-http";
 const MIRROR: &str = "dlog-mirror";
 const TOOLS: &str = "dlog-tools";
@@ -59,9 +60,10 @@ const PLACES: &[Place] = &[
     },
     Place { name: NET, uses: &[CORE, PROTOCOL, METRICS, NODE], runtime: true },
     Place { name: FORMAT, uses: &[CORE, SCHEMA, PROTOCOL, CLIENT], runtime: true },
-    Place { name: HTTP, uses: &[CORE, SCHEMA, PROTOCOL, CLIENT, MEMORY, FORMAT], runtime: true },
+    Place { name: REGISTRY, uses: &[CORE, SCHEMA, CLIENT, FORMAT], runtime: true },
+    Place { name: HTTP, uses: &[CORE, SCHEMA, PROTOCOL, CLIENT, MEMORY, FORMAT, REGISTRY], runtime: true },
     Place { name: MIRROR, uses: &[CORE, REPLICATION, PROTOCOL, CLIENT, FORMAT], runtime: true },
-    Place { name: TOOLS, uses: &[CORE, SCHEMA, PROTOCOL, CLIENT, FORMAT, HTTP, MIRROR], runtime: true },
+    Place { name: TOOLS, uses: &[CORE, SCHEMA, PROTOCOL, CLIENT, FORMAT, REGISTRY, HTTP, MIRROR], runtime: true },
     Place {
         name: KAFKA,
         uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, GROUPS, PROTOCOL, MEMORY, METRICS, NODE, NET, FORMAT],

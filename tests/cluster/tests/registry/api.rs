@@ -1,0 +1,278 @@
+//! The calls of the API, their errors, and the commands for the same.
+
+use super::{Api, avro, compact, record};
+use crate::gaps::run;
+use dlog_cluster_tests::http::Http;
+use dlog_cluster_tests::{Cluster, Turn};
+use serde_json::{Value, json};
+
+const NONE: &Value = &Value::Null;
+
+fn proto(text: &str) -> Value {
+    json!({"schemaType": "PROTOBUF", "schema": format!("syntax = 'proto3'; {text}")})
+}
+
+fn with(mut body: Value, name: &str, value: Value) -> Value {
+    body[name] = value;
+    body
+}
+
+#[test]
+fn a_schema_has_one_id_in_every_spelling_and_subject() {
+    let turn = Turn::take("registry-ids");
+    let cluster = Cluster::start(&turn, 1);
+    let mut api = Api::of(&cluster.nodes[0]);
+    assert_eq!([api.call("GET /subjects/"), api.call("GET /contexts")], [json!([]), json!(["."])]);
+    api.refuses("GET /schemas/ids/1", NONE, 40403, "no schema");
+    assert!(!run(&cluster, "topic list").text().contains("_schemas"), "a read creates nothing");
+
+    let of_dotnet = with(with(json!({"schema": "\"int\""}), "metadata", json!(null)), "ruleSet", json!({}));
+    let first = api.send("POST /subjects/a%2Fb/versions?normalize=False&new=1", &of_dotnet);
+    let guid = "ef524ea1-b91e-7317-3d93-8ade36c1db32";
+    let wanted =
+        json!({"subject": "a/b", "version": 1, "id": 1, "guid": guid, "schemaType": "AVRO", "schema": "\"int\""});
+    assert_eq!(first, wanted);
+    let respelled = json!({"schema": "// a licence\n{\"type\": \"int\"}", "id": -1, "version": 0});
+    assert_eq!(api.send("POST /subjects/a%2Fb", &respelled), wanted);
+    assert_eq!(api.send("POST /subjects/other/versions", &respelled)["schema"], "\"int\"");
+    assert_eq!(api.call(&format!("GET /schemas/guids/{guid}"))["id"], 1);
+    assert_eq!(api.call("GET /schemas/ids/1/subjects?limit=-1"), json!(["a/b", "other"]));
+    assert_eq!(api.call("GET /schemas/ids/1/versions?offset=1"), json!([{"subject": "other", "version": 1}]));
+    assert_eq!(api.call("GET /subjects/other/versions/-1/schema"), "int");
+
+    api.register("part.proto", &proto("message Part { int32 a = 1; }"));
+    let references = json!([{"name": "part.proto", "subject": "part.proto", "version": -1}]);
+    let text = "import 'part.proto'; message M { map<int32, Part> m = 1; message N {} }";
+    let id = api.register("whole", &with(proto(text), "references", references.clone()));
+    let descriptor = api.call(&format!("GET /schemas/ids/{id}?format=serialized"));
+    assert_eq!(descriptor["references"][0]["version"], 1);
+    let descriptor = json!({"schemaType": "PROTOBUF", "schema": descriptor["schema"], "references": references});
+    assert_eq!(api.send("POST /subjects/whole", &descriptor)["id"], id);
+    assert_eq!(api.send("POST /subjects/whole/versions?normalize=True", &descriptor)["id"], id);
+    // Its records name the message N by another index.
+    let printed = api.send("POST /subjects/whole/versions", &descriptor);
+    assert!(printed["id"] == id + 1 && printed["schema"].as_str().is_some_and(|it| it.contains("message MEntry")));
+    assert_eq!(api.call("GET /subjects/part.proto/versions/1/referencedby"), json!([id, id + 1]));
+    let newest = api.call("GET /schemas?subjectPrefix=wh&latestOnly=True");
+    assert_eq!(newest, json!([printed]));
+    run(&cluster, "topic compact _schemas");
+    cluster.dlog("topic delete _schemas --yes".split(' ')).run().expect_code(11);
+    cluster.finish();
+}
+
+#[test]
+fn each_level_compares_its_versions_in_its_directions() {
+    let turn = Turn::take("registry-levels");
+    let cluster = Cluster::start(&turn, 1);
+    let mut api = Api::of(&cluster.nodes[0]);
+    assert_eq!(
+        api.send("POST /compatibility/subjects/s/versions/latest", &avro("R", &[])),
+        json!({"is_compatible": true})
+    );
+    api.send("PUT /config/s", &json!({"compatibility": "none"}));
+    api.register("s", &avro("R", &["a", "old"]));
+    api.register("s", &avro("R", &["a", "b"]));
+    // A reader may lack fields, and can't have more than the writer.
+    let candidates = [&["a"][..], &["b"], &["a", "b", "c"], &["a", "b", "old"], &["b", "a"]];
+    for (level, verdicts) in [
+        ("NONE", [1, 1, 1, 1, 1]),
+        ("BACKWARD", [1, 1, 0, 0, 1]),
+        ("BACKWARD_TRANSITIVE", [1, 0, 0, 0, 0]),
+        ("FORWARD", [0, 0, 1, 1, 1]),
+        ("FORWARD_TRANSITIVE", [0, 0, 0, 1, 0]),
+        ("FULL", [0, 0, 0, 0, 1]),
+        ("FULL_TRANSITIVE", [0, 0, 0, 0, 0]),
+    ] {
+        run(&cluster, &format!("schema config s --compatibility {level}"));
+        let check =
+            |fields| api.send("POST /compatibility/subjects/s/versions", &avro("R", fields))["is_compatible"] == true;
+        assert_eq!(candidates.map(check).map(i32::from), verdicts, "{level}");
+    }
+    let add =
+        |flags: &str| cluster.dlog(format!("schema add s -{flags}").split(' ')).stdin(record("R", &["b", "c"])).run();
+    add("").expect_code(1).expect_says(&["FULL_TRANSITIVE", "version 2 of subject s", "/c", "default"]);
+    assert_eq!(run(&cluster, "schema config s --reset").text(), "compatibility: BACKWARD\nmode: READWRITE\n");
+    api.refuses("GET /config/s", NONE, 40408, "of its own");
+    api.refuses("POST /subjects/s/versions", &avro("R", &["b", "c"]), 40901, "/c");
+    let verbose = api.send("POST /compatibility/subjects/s/versions/1?verbose=true", &avro("R", &["b"]));
+    assert!(verbose["messages"][0].as_str().is_some_and(|text| text.contains("version 1")), "{verbose}");
+
+    let url = format!(" --schema-registry http://{}", cluster.servers());
+    for door in ["", &url] {
+        add(&format!(" --dry-run{door}")).expect_code(1).expect_says(&["version 2 of subject s", "/c"]);
+        let fits = cluster.dlog(format!("schema add s - --dry-run{door}").split(' ')).stdin(record("R", &["b"])).ok();
+        assert!(fits.text().starts_with("would add"), "{fits}");
+    }
+    add(&url).expect_code(1).expect_says(&["refuses it", "/c"]);
+    assert_eq!(api.call("GET /subjects/s/versions"), json!([1, 2]));
+    add("").expect_code(0).expect_says(&["warning", "/c"]);
+
+    let object = |properties| json!({"schemaType": "JSON", "schema": json!({"properties": properties}).to_string()});
+    api.register("open", &object(json!({})));
+    api.refuses("POST /subjects/open/versions", &object(json!({"a": {"type": "string"}})), 40901, "/a");
+    api.send("PUT /config", &json!({"compatibilityPolicy": "LENIENT"}));
+    api.register("open", &object(json!({"a": {"type": "string"}})));
+    cluster.finish();
+}
+
+#[test]
+fn no_deletion_frees_an_id_or_a_reference() {
+    let turn = Turn::take("registry-deletion");
+    let mut cluster = Cluster::start(&turn, 3);
+    let [mut api, mut idle] = [0, 1].map(|node| Api::of(&cluster.nodes[node]));
+    assert_eq!(api.register("part", &avro("Part", &[])), 1);
+    let whole = json!({"schema": "[\"Part\"]", "references": [{"name": "Part", "subject": "part", "version": 1}]});
+    assert_eq!(api.register("whole", &whole), 2);
+    api.refuses("DELETE /subjects/part", NONE, 42206, "version 1 of subject whole");
+    api.refuses("DELETE /subjects/whole?permanent=true", NONE, 40405, "softly first");
+    api.refuses("DELETE /subjects/whole/versions/1?permanent=true", NONE, 40407, "softly first");
+    assert_eq!(api.call("DELETE /subjects/whole/versions/latest"), 1);
+    api.refuses("DELETE /subjects/whole/versions/1", NONE, 40406, "already");
+    api.refuses("DELETE /subjects/whole", NONE, 40404, "already");
+    assert_eq!(
+        [idle.call("GET /subjects"), idle.call("GET /subjects?deletedOnly=true")],
+        [json!(["part"]), json!(["whole"])]
+    );
+    assert_eq!(idle.call("GET /schemas/ids/2")["schema"], whole["schema"]);
+    let again = api.send("POST /subjects/whole/versions", &whole);
+    assert_eq!([&again["id"], &again["version"]], [2, 2]);
+
+    api.send("PUT /config/whole", &json!({"compatibility": "FULL"}));
+    assert_eq!(run(&cluster, "schema delete whole -o json").json()["versions"], json!([2]));
+    run(&cluster, "schema delete part@1");
+    api.refuses("POST /subjects/third/versions", &whole, 42201, "deleted");
+    api.refuses("DELETE /subjects/part?permanent=true", NONE, 42206, "permanently first");
+    assert_eq!(idle.call("GET /subjects/whole/versions?deleted=true"), json!([1, 2]));
+    cluster.dlog("schema delete whole --permanent".split(' ')).run().expect_code(2).expect_says(&["--yes"]);
+    run(&cluster, "schema delete whole --permanent --yes");
+    compact(&cluster);
+    // This node has seen none of the tombstones.
+    idle.refuses("GET /schemas/ids/2", NONE, 40403, "no schema");
+    idle.refuses("GET /config/whole", NONE, 40408, "of its own");
+    assert_eq!(idle.call("GET /subjects?deleted=true"), json!(["part"]));
+    cluster.nodes[2].kill();
+    cluster.restart(2);
+    let mut fresh = Api::of(&cluster.nodes[2]);
+    assert_eq!(fresh.register("whole", &avro("Other", &[])), 4, "the floor has used up the id 3");
+    fresh.refuses("GET /schemas/ids/3", NONE, 40403, "no schema");
+    cluster.finish();
+}
+
+#[test]
+fn an_import_keeps_its_ids_and_takes_none_that_is_in_use() {
+    let turn = Turn::take("registry-import");
+    let cluster = Cluster::start(&turn, 1);
+    let mut api = Api::of(&cluster.nodes[0]);
+    let placed = |name, id: u32, version: u32| with(with(avro(name, &[]), "id", id.into()), "version", version.into());
+    api.refuses("POST /subjects/s/versions", &placed("A", 7, 1), 42205, "IMPORT");
+    run(&cluster, "schema config --mode readonly");
+    api.refuses("POST /subjects/s/versions", &avro("A", &[]), 42205, "dlog schema config --mode READWRITE");
+    assert_eq!(api.call("DELETE /mode"), json!({"mode": "READONLY"}));
+    api.send("PUT /mode", &json!({"mode": "IMPORT"}));
+    // The floor had the id 1.
+    for (subject, body) in [("s", placed("A", 1, 3)), ("s", placed("B", 700, 5)), ("t", placed("A", 1, 1))] {
+        assert_eq!(
+            [api.register(subject, &body), api.register(subject, &body)],
+            [body["id"].clone(), body["id"].clone()]
+        );
+    }
+    api.refuses("POST /subjects/u/versions", &placed("B", 1, 1), 42205, "another schema");
+    api.refuses("POST /subjects/s/versions", &placed("C", 9, 5), 42205, "another id");
+    api.refuses("POST /subjects/s/versions", &avro("C", &[]), 42205, "needs its id");
+    api.send("PUT /mode", &json!({"mode": "READWRITE"}));
+    api.refuses("PUT /mode/s", &json!({"mode": "IMPORT"}), 42205, "force");
+    api.refuses("GET /mode/s", NONE, 40409, "of its own");
+    let next = api.send("POST /subjects/s/versions", &with(avro("B", &[]), "schema", record("x.B", &[]).into()));
+    assert_eq!([&next["id"], &next["version"]], [701, 6]);
+    cluster.finish();
+}
+
+#[test]
+fn bad_input_gets_its_error_and_changes_nothing() {
+    let turn = Turn::take("registry-errors");
+    let cluster = Cluster::start(&turn, 1);
+    let mut api = Api::of(&cluster.nodes[0]);
+    let good = avro("R", &[]);
+    api.register("s", &good);
+    let (register, text) = ("POST /subjects/s/versions", |text: String| json!({"schema": text}));
+    let reference = |version: i64| json!([{"name": "X", "subject": "none", "version": version}]);
+    for (request, body, code, part) in [
+        (register, json!("text"), 400, "JSON"),
+        (register, json!({}), 42201, "empty"),
+        (register, text("{".into()), 42201, "invalid"),
+        (register, text(record("R", &["no name"])), 42201, "no name"),
+        (register, text("[".repeat(1 << 20)), 42201, "levels"),
+        (register, text(" ".repeat(5 << 20)), 42209, "4 MiB"),
+        (register, with(good.clone(), "schemaType", json!("XML")), 42201, "XML"),
+        (register, with(good.clone(), "references", reference(1)), 42201, "subject none"),
+        (register, with(good.clone(), "references", reference(0)), 42201, "valid version"),
+        (register, with(good.clone(), "metadata", json!({"properties": {"a": "b"}})), 42205, "metadata"),
+        (register, with(good.clone(), "ruleSet", json!({"domainRules": [{"name": "a"}]})), 42205, "rules"),
+        (register, with(good.clone(), "schemaTagsToAdd", json!([{}])), 42205, "tags"),
+        (register, proto("import 'x.proto'; message M { X x = 1; }"), 42201, "none of its references"),
+        (register, proto(&format!("option (a) = {};", "{b:".repeat(100_000))), 42201, "levels"),
+        (register, with(proto(""), "schema", json!("edition = '2023';")), 42201, "editions"),
+        (register, proto("message M {}"), 40901, "protobuf"),
+        (register, json!({"schemaType": "JSON", "schema": r#"{"$ref":"http://localhost:1/a"}"#}), 42201, ""),
+        ("POST /subjects/:.eu:s/versions", good.clone(), 42205, "contexts"),
+        ("POST /contexts/.eu/subjects/s/versions", good.clone(), 42205, "contexts"),
+        ("POST /subjects/_dlog.ids/versions", good.clone(), 42208, "reserved"),
+        ("POST /subjects/a%0Ab/versions", good.clone(), 42208, "control"),
+        ("POST /subjects/none", good.clone(), 40401, "no subject"),
+        ("POST /subjects/s", avro("Other", &[]), 40403, "doesn't have"),
+        ("POST /compatibility/subjects/s/versions/2", good.clone(), 40402, "version 2"),
+        ("GET /subjects/s/versions/0", json!(null), 42202, "no version"),
+        ("GET /subjects?limit=x", json!(null), 400, "limit"),
+        ("GET /schemas/ids/x", json!(null), 40403, "no schema"),
+        ("PUT /config", json!({"compatibility": "SIDEWAYS"}), 42203, "BACKWARD"),
+        ("PUT /config", json!({}), 42203, "nothing"),
+        ("PUT /config/s", json!({"alias": "t"}), 42205, "aliases"),
+        ("PUT /config/s", json!({"compatibility": "FULL", "compatibilityGroup": "a"}), 42205, "groups"),
+        ("PUT /mode", json!({"mode": "OFF"}), 42204, "READONLY"),
+        ("DELETE /config/s", json!(null), 40401, "of its own"),
+        ("PUT /subjects", json!(null), 405, "PUT"),
+        ("GET /associations/resources/-/s", json!(null), 404, "associations"),
+        ("GET /subjects/a/b/versions", json!(null), 404, "%2F"),
+    ] {
+        api.refuses(request, &body, code, part);
+    }
+    assert_eq!(run(&cluster, "consume _schemas").text().lines().count(), 1);
+    let unknown = api.0.ask("GET /unknown", "", "").json(404);
+    assert!(unknown["error_code"] == 404 && unknown["code"] == "unsupported", "{unknown}");
+    let of_page = api.0.ask("GET /subjects", "Origin: http://other.example\r\n", "");
+    assert_eq!(of_page.json(403)["error_code"], 40301);
+    cluster.finish();
+}
+
+#[test]
+fn reading_and_changing_need_their_grants_on_the_topic() {
+    let turn = Turn::take("registry-logins");
+    let cluster = Cluster::start_closed(turn.dir(), 1, &[]);
+    let user = |name: &str, grants: &str| {
+        let file = turn.dir().join(name);
+        cluster.dlog(format!("user create {name} {grants} --save").split(' ')).args([&file]).ok();
+        Api(Http::with_login(&cluster.nodes[0], Some(&dlog_client::Login::read(file).expect("a login"))))
+    };
+    let mut writer = user("writer", "--read _schemas --write _schemas");
+    let (mut reader, mut blind) = (user("reader", "--read _schemas"), user("blind", "--write _schemas"));
+    writer.refuses("POST /subjects/s/versions", &avro("R", &[]), 40301, "dlog schema adopt");
+    run(&cluster, "schema adopt");
+    assert_eq!([writer.register("s", &avro("R", &["a"])), reader.register("s", &avro("R", &["a"]))], [1, 1]);
+    assert_eq!(reader.send("POST /compatibility/subjects/s/versions", &avro("R", &[]))["is_compatible"], true);
+    for (request, body) in [
+        ("POST /subjects/s/versions", avro("R", &[])),
+        ("PUT /config", json!({"compatibility": "NONE"})),
+        ("PUT /mode", json!({"mode": "READONLY"})),
+        ("DELETE /subjects/s", json!(null)),
+    ] {
+        reader.refuses(request, &body, 40301, "_schemas");
+        blind.refuses(request, &body, 40301, "_schemas");
+    }
+    blind.refuses("GET /schemas/ids/1", NONE, 40301, "_schemas");
+    Api::of(&cluster.nodes[0]).refuses("GET /schemas/types", NONE, 40101, "https://");
+    cluster.dlog("schema config s --compatibility FULL --login".split(' ')).args([turn.dir().join("writer")]).ok();
+    assert_eq!(reader.call("GET /config/s"), json!({"compatibilityLevel": "FULL"}));
+    run(&cluster, "user revoke reader --read _schemas");
+    reader.refuses("GET /schemas/ids/1", NONE, 40301, "_schemas");
+    cluster.finish();
+}
