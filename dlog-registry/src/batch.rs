@@ -7,6 +7,7 @@
 
 use crate::error::{Code, Result};
 use dlog_client::{ClusterId, Header, Offset, Record, TimestampMs, TopicId};
+use dlog_format::cli::runtime::random;
 use dlog_format::schemas::Registered;
 use dlog_format::schemas::topic::{FLOOR, Key, State};
 use dlog_schema::Kind;
@@ -152,7 +153,7 @@ impl Place<'_> {
 
     /// Without an id it skips many. It is a new version, since version 0.6 compares their number with the end.
     pub fn raised_floor(self, id: Option<u32>) -> Result<Registered> {
-        let id = id.map_or_else(|| id_after(self.state.highest_id(), fastrand::u32(SKIPPED_IDS)), Ok)?;
+        let id = id.map_or_else(|| id_after(self.state.highest_id(), random().u32(SKIPPED_IDS)), Ok)?;
         Ok(floor(self.floor_version().saturating_add(1), id))
     }
 
