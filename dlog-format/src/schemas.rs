@@ -295,7 +295,10 @@ impl Schemas {
         let view = if is_reference { topic.known() } else { self.read(topic).await? };
         let found = Vec::from_iter(view.state().find(name, is_reference).into_iter().cloned());
         if !self.registry.are_alike(&view, &found).await? {
-            let advice = "give --schema-registry the URL of the right context, like https://HOST/contexts/.NAME";
+            let advice = match found.iter().any(|version| version.in_context().is_some()) {
+                true => "give --schema-registry the URL of the right context, like https://HOST/contexts/.NAME",
+                false => "name the schema by its subject",
+            };
             return Ok(Err(format!("different schemas have the id {}; {advice}", found[0].id.unwrap_or_default())));
         }
         let hint = match name {

@@ -1,17 +1,18 @@
 //! Takes the topic over from another registry, or goes on after it has lost records.
 
 use crate::batch::{Edit, Standing, id_after};
-use crate::candidate::unsupported_in;
+use crate::candidate::{holders, unsupported_in};
 use crate::change::check_level;
 use crate::error::{Code, Result, unsupported};
-use crate::{SchemaRegistry, settings};
+use crate::{SchemaRegistry, settings, subject};
 use dlog_client::{Client, ErrorCode};
-use dlog_format::schemas::topic::{Key, State};
+use dlog_format::schemas::topic::{Key, State, View};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The group in which Confluent's registry and Karapace elect their leader.
 const GROUP: &str = "schema-registry";
 
+#[derive(Default)]
 pub struct Adopted {
     /// False if the topic was dlog's already.
     pub is_new: bool,
@@ -21,6 +22,8 @@ pub struct Adopted {
     pub mode: String,
     /// The subjects that take no new versions, each with the feature that dlog lacks.
     pub frozen: BTreeMap<String, &'static str>,
+    /// The ids that two registries have given to different schemas, each with its versions.
+    pub conflicts: BTreeMap<u32, Vec<String>>,
 }
 
 impl SchemaRegistry {
@@ -53,9 +56,21 @@ impl SchemaRegistry {
                 (place.unchecked(Ok(Vec::from_iter(floor.map(Edit::Version)))), adopted)
             };
             if change.append(batch).await? {
-                return Ok(adopted);
+                return Ok(Adopted { conflicts: self.conflicts(&view).await?, ..adopted });
             }
         }
+    }
+
+    async fn conflicts(&self, view: &View) -> Result<BTreeMap<u32, Vec<String>>> {
+        let ids = BTreeSet::from_iter(view.state().versions().filter_map(|version| version.id));
+        let mut conflicts = BTreeMap::new();
+        for id in ids {
+            let versions = Vec::from_iter(holders(&view.state(), id).cloned());
+            if !self.reader.are_alike(view, &versions).await? {
+                conflicts.insert(id, versions.iter().map(|version| subject::name_of(version).to_string()).collect());
+            }
+        }
+        Ok(conflicts)
     }
 }
 
@@ -82,5 +97,5 @@ fn survey(state: &State) -> Result<Adopted> {
     let frozen =
         subjects.iter().copied().chain(configured).filter_map(|it| Some((it.clone(), unsupported_in(state, it)?)));
     let mode = settings::mode(state, None).to_owned();
-    Ok(Adopted { is_new: false, subjects: subjects.len(), next_id: 0, mode, frozen: frozen.collect() })
+    Ok(Adopted { subjects: subjects.len(), mode, frozen: frozen.collect(), ..Adopted::default() })
 }

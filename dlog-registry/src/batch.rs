@@ -144,8 +144,7 @@ impl Place<'_> {
     /// Compaction removes tombstones, and so could free the highest id or leave a gap at the end.
     fn with_floor(self, mut edits: Vec<Edit>) -> Result<Vec<Edit>> {
         if edits.iter().any(|edit| matches!(edit, Edit::Tombstone(_))) {
-            let ids = edits.iter().filter_map(|edit| if let Edit::Version(schema) = edit { schema.id } else { None });
-            let id = id_after(ids.fold(self.state.highest_id(), u32::max), 1)?;
+            let id = id_after(self.state.highest_id(), 1)?;
             edits.push(Edit::Version(floor(self.floor_version().max(1), id)));
         }
         Ok(edits)
@@ -162,8 +161,22 @@ impl Place<'_> {
     }
 }
 
+/// The floor that has to come with an import. The registry that gave the id may have given higher
+/// ones, which aren't imported. And a floor only keeps its own id from being given by chance.
+pub fn floor_for_import(state: &State, id: u32) -> Result<Option<Registered>> {
+    let (least, most) = SKIPPED_IDS.into_inner();
+    // The floor goes further than it has to, so that the next imports needn't move it.
+    let raised = id_after(id, random().u32(2 * least..=most)).ok().filter(|_| state.highest_id() < id + least);
+    let displaced = state.versions_of(FLOOR).find(|floor| floor.id == Some(id));
+    if raised.is_none() && displaced.is_none() {
+        return Ok(None);
+    }
+    let version = displaced.or_else(|| state.versions_of(FLOOR).next_back()).and_then(|floor| floor.version);
+    Ok(Some(floor(version.unwrap_or(1), raised.map_or_else(|| id_after(state.highest_id(), 1), Ok)?)))
+}
+
 /// Each has its own text, since other registries give one id to equal schemas.
-pub fn floor(version: u32, id: u32) -> Registered {
+fn floor(version: u32, id: u32) -> Registered {
     let text = json!({"type": "fixed", "name": "Ids", "size": id}).to_string();
     Registered::new(Kind::Avro, text, Vec::new()).placed(FLOOR, version, id).softly_deleted()
 }

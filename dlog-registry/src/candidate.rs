@@ -4,6 +4,7 @@
 mod matching;
 mod registration;
 
+pub use matching::holders;
 pub use registration::{Added, Options, unsupported_in};
 
 use crate::error::{Code, Result};
@@ -13,7 +14,7 @@ use crate::subject;
 use dlog_core::limits::MIB;
 use dlog_format::schemas::topic::{State, View};
 use dlog_format::schemas::{Name, Reference, Registered};
-use dlog_schema::{Schema, limits};
+use dlog_schema::{Kind, Schema, limits};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -199,7 +200,9 @@ impl Candidate {
     /// Refuses what only an existing version may have.
     pub fn check_new(&self, state: &State) -> Result<()> {
         if let Some(flaw) = self.prepared.as_ref().and_then(|prepared| prepared.flaw.as_ref()) {
-            return Code::InvalidSchema.refuse(flaw);
+            let is_optional = self.sent.kind() == Ok(Kind::Avro);
+            let hint = if is_optional { "; the config validateNewSchemas=false allows that" } else { "" };
+            return Code::InvalidSchema.refuse(format!("{flaw}{hint}"));
         }
         let mut names = self.pinned.references().iter().map(|reference| self.pinned.name_of(reference));
         match names.find(|name: &Name| state.find(name, false).is_empty()) {

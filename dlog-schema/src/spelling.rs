@@ -82,6 +82,8 @@ fn canonical_json(mut json: Value) -> String {
 /// Java writes 0.00001 back as 1.0E-5.
 fn respell_numbers(json: &mut Value) {
     match json {
+        // As a default, this is not 0.0.
+        Value::Number(number) if number.as_str() == "-0.0" => {}
         Value::Number(number) => {
             if let Some(canonical) = numbers::canonical(number.as_str()).and_then(|text| text.parse().ok()) {
                 *number = canonical;

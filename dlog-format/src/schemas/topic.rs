@@ -30,7 +30,7 @@ pub struct SchemaTopic {
     name: String,
     known: Mutex<View>,
     /// When the last complete reading began, and its result. Whoever reads holds the lock.
-    last_read: tokio::sync::Mutex<Option<(Instant, View)>>,
+    last_read: tokio::sync::Mutex<Option<(Instant, Result<View, RegistryError>)>>,
 }
 
 /// A state that only advances. A reading that has to start over fills another one.
@@ -71,17 +71,24 @@ impl SchemaTopic {
         let mut last_read = self.last_read.lock().await;
         let began = Instant::now();
         let view = match &*last_read {
-            Some((began, view)) if *began > arrived => return Ok(view.clone()),
+            Some((began, result)) if *began > arrived => return result.clone(),
             _ => match self.read(client).await {
                 Ok(view) => view,
                 Err(error) if error.code() == ErrorCode::UnknownTopic => self.start_over(State::default()),
-                Err(error) => return Err(self.explain(client, error).await),
+                Err(error) => {
+                    let error = self.explain(client, error).await;
+                    // Otherwise the callers that wait would time out one after another.
+                    if error.cause == Cause::Outage {
+                        *last_read = Some((began, Err(error.clone())));
+                    }
+                    return Err(error);
+                }
             },
         };
         if view.state().bytes() > BYTES_MAX {
             return Err(Cause::Other.error(format!("topic {} has over {} MiB of schemas", self.name, BYTES_MAX / MIB)));
         }
-        *last_read = Some((began, view.clone()));
+        *last_read = Some((began, Ok(view.clone())));
         Ok(view)
     }
 

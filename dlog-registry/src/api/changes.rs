@@ -3,12 +3,11 @@
 use super::reads::version_json;
 use super::request::{self, Call};
 use crate::error::Result;
-use crate::{Options, deletion, settings};
+use crate::{deletion, settings};
 use serde_json::{Value, json};
 
 pub async fn register(call: &Call<'_>, subject: &str) -> Result<Value> {
-    let options = Options { is_loose: call.switch("normalize"), ..Options::default() };
-    let added = call.registry.register(call.client, &call.subject(subject), call.schema()?, options).await?;
+    let added = call.registry.register(call.client, &call.subject(subject), call.schema()?, call.options()?).await?;
     version_json(call, &call.registry.topic().known(), &added.version).await
 }
 

@@ -96,7 +96,7 @@ pub async fn by_id(call: &Call<'_>, id: &str) -> Result<Value> {
 }
 
 pub async fn by_guid(call: &Call<'_>, guid: &str) -> Result<Value> {
-    identified(call, SchemaId::Guid(u128::from_str_radix(&guid.replace('-', ""), 16).map_err(|_| missing(guid))?)).await
+    identified(call, SchemaId::Guid(request::guid(guid).ok_or_else(|| missing(guid))?)).await
 }
 
 /// The subjects and versions that have an id.
@@ -221,7 +221,7 @@ pub async fn look_up(call: &Call<'_>, subject: &str) -> Result<Value> {
     let subject = settings::target(&view.state(), &call.subject(subject));
     subject::versions(&view.state(), &subject, with_deleted)?;
     let find = |candidate: &Candidate, state: &State| {
-        Ok(match candidate.in_subject(state, with_deleted, true) {
+        Ok(match candidate.in_subject(state, with_deleted, call.switch("normalize")) {
             Step::Done(found) => Step::Done(found.cloned()),
             Step::Parse(work) => Step::Parse(work),
         })

@@ -1,9 +1,9 @@
 //! Reads a request. As in Confluent's registry, unknown parameters and members are ignored.
 
-use crate::SchemaRegistry;
 use crate::error::{Code, Result, unsupported};
 use crate::settings::Config;
 use crate::subject::{self, DEFAULT_CONTEXT};
+use crate::{Options, SchemaRegistry};
 use dlog_client::Client;
 use dlog_core::limits::KIB;
 use dlog_format::schemas::topic::View;
@@ -51,6 +51,17 @@ struct SchemaBody<'a> {
     rule_set: Option<&'a RawValue>,
     schema_tags_to_add: Option<Vec<IgnoredAny>>,
     schema_tags_to_remove: Option<Vec<IgnoredAny>>,
+}
+
+/// The members of a registration that only an import reads.
+#[derive(Deserialize)]
+struct Exported {
+    guid: Option<String>,
+    deleted: Option<bool>,
+}
+
+pub fn guid(text: &str) -> Option<u128> {
+    u128::from_str_radix(&text.replace('-', ""), 16).ok()
 }
 
 fn decoded(text: &str) -> Result<String> {
@@ -135,6 +146,16 @@ impl<'a> Call<'a> {
 
     pub fn object(&self) -> Result<Config> {
         tree(self.body)
+    }
+
+    pub fn options(&self) -> Result<Options> {
+        let exported: Exported = serde_json::from_slice(self.body).map_err(malformed)?;
+        Ok(Options {
+            is_loose: self.switch("normalize"),
+            guid: exported.guid.as_deref().and_then(guid),
+            is_deleted: exported.deleted == Some(true),
+            ..Options::default()
+        })
     }
 
     pub fn schema(&self) -> Result<Registered> {

@@ -2,10 +2,10 @@
 
 use super::matching::{extras, holders};
 use super::{Candidate, Step};
-use crate::batch::{Edit, floor, id_after};
+use crate::batch::{Edit, floor_for_import, id_after};
 use crate::error::{Code, Result, unsupported};
 use crate::settings::{self, IMPORT, Rules};
-use crate::{SchemaRegistry, deletion, subject};
+use crate::{SchemaRegistry, subject};
 use dlog_client::Client;
 use dlog_core::limits::MIB;
 use dlog_core::text;
@@ -24,12 +24,16 @@ pub struct Options {
     pub is_lenient: bool,
     /// See [`Candidate::in_subject`].
     pub(crate) is_loose: bool,
+    /// The GUID that an imported version had.
+    pub(crate) guid: Option<u128>,
+    /// Whether an imported version was softly deleted.
+    pub(crate) is_deleted: bool,
 }
 
 impl Options {
     /// Those of `dlog schema add`.
     pub fn of_command(is_dry_run: bool) -> Options {
-        Options { is_dry_run, is_lenient: !is_dry_run, is_loose: false }
+        Options { is_dry_run, is_lenient: !is_dry_run, ..Options::default() }
     }
 }
 
@@ -105,7 +109,7 @@ impl Candidate {
         }
         let is_importing = settings::mode(state, Some(&self.subject)) == IMPORT;
         if let Some(id) = self.sent.id.filter(|_| is_importing) {
-            return self.import(state, id);
+            return self.import(state, id, options);
         }
         let is_asked_for = |old: &&Arc<Registered>| {
             self.sent.id.is_none_or(|id| old.id == Some(id))
@@ -191,12 +195,11 @@ impl Candidate {
         new
     }
 
-    fn import(&self, state: &State, id: u32) -> Judged {
-        let with_id = || state.versions_of(&self.subject).rfind(|it| it.id == Some(id) && !it.is_deleted())?.version;
+    fn import(&self, state: &State, id: u32, options: Options) -> Judged {
+        let is_alike = |it: &Registered| it.id == Some(id) && it.is_deleted() == options.is_deleted;
+        let with_id = || state.versions_of(&self.subject).rfind(|it| is_alike(it))?.version;
         let version = self.sent.version.or_else(with_id).map_or_else(|| self.next_version(state), Ok)?;
-        let replaced = state.version(&self.subject, version);
-        let (floors, others): (Vec<_>, Vec<_>) =
-            holders(state, id).partition(|it| it.subject.as_deref() == Some(FLOOR));
+        let others = Vec::from_iter(holders(state, id).filter(|it| it.subject.as_deref() != Some(FLOOR)));
         let same = match self.among(others.iter().copied().filter(|it| self.has_references_of(it)).collect(), false) {
             Step::Parse(work) => return Ok(Step::Parse(work)),
             Step::Done(same) => same,
@@ -205,24 +208,28 @@ impl Candidate {
             return Code::NotPermitted
                 .refuse(format!("the id {id} has another schema, in {}", subject::name_of(other)));
         }
-        match replaced.filter(|old| !old.is_deleted()) {
-            Some(old) if old.id == Some(id) => return unchanged(old),
-            Some(old) => {
-                return Code::NotPermitted.refuse(format!("{} exists, with another id", subject::name_of(old)));
-            }
-            None => self.check_subject(state)?,
-        }
-        let mut edits = Vec::new();
-        if let Some(old) = replaced.filter(|old| old.id != Some(id)) {
-            deletion::check_unreferenced(state, &[old], true)?;
-            edits.push(deletion::tombstone(old));
-        }
-        // A floor only keeps its id from being given by chance.
-        if let Some(old) = floors.first() {
-            edits.push(Edit::Version(floor(old.place().1, id_after(state.highest_id(), 1)?)));
-        }
         let new = same.map_or_else(|| self.stored(version, id), |same| same.placed(&self.subject, version, id));
-        edits.push(Edit::Version(new.clone()));
+        if options.guid.is_some_and(|guid| guid != new.guid()) {
+            return Code::NotPermitted.refuse(
+                "the schema would get another GUID, which is a hash of its text\nnext: send the text as the old \
+                 registry stores it; or leave guid out, if no record has it",
+            );
+        }
+        match state.version(&self.subject, version) {
+            Some(old) if is_alike(old) => return unchanged(old),
+            // Records still need a version that is softly deleted.
+            Some(old) if old.id != Some(id) => {
+                let name = subject::name_of(old);
+                return Code::NotPermitted
+                    .refuse(format!("{name} exists, with another id\nnext: delete that permanently"));
+            }
+            Some(old) if !old.is_deleted() => {
+                return Code::NotPermitted.refuse(format!("{} exists, and isn't deleted", subject::name_of(old)));
+            }
+            _ => self.check_subject(state)?,
+        }
+        let new = if options.is_deleted { new.softly_deleted() } else { new };
+        let edits = floor_for_import(state, id)?.into_iter().chain([new.clone()]).map(Edit::Version).collect();
         Ok(Step::Done((edits, Added { version: Arc::new(new), is_new: true, warnings: Vec::new() })))
     }
 }

@@ -13,6 +13,7 @@ use std::collections::BTreeSet;
 
 /// The name of a schema's own file, as in Confluent's descriptors.
 pub const ROOT: &str = "default";
+const CONFLUENTS_OPTIONS: &str = "confluent/meta.proto";
 const OPTIONS_AS_TEXT: &str = "uninterpreted_option";
 
 pub fn compile(schema: &Schema, root: &Source) -> Result<FileDescriptor> {
@@ -48,7 +49,15 @@ impl Compiler<'_> {
             }
             None => self.pool.add_file_descriptor_proto(proto.clone()),
         };
-        added.map_err(|error| Error::new(error.to_string()))
+        let Err(error) = added else { return Ok(()) };
+        let error = Error::new(error.to_string());
+        if encoded.is_some() || proto.dependency.iter().any(|import| import == CONFLUENTS_OPTIONS) {
+            return Err(error);
+        }
+        // Kafka Connect uses these options without importing them.
+        let mut proto = proto.clone();
+        proto.dependency.push(CONFLUENTS_OPTIONS.to_owned());
+        self.add(name, &Source { proto, encoded: None }).map_err(|_| error)
     }
 
     fn import(&mut self, name: &str) -> Result<Source> {

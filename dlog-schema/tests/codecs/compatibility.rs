@@ -77,7 +77,7 @@ fn a_mismatch_names_the_field_and_the_rule() {
     }
     let other =
         compiled(Kind::Json, &json!({}), &[]).can_read(&compiled(Kind::Avro, &json!("int"), &[]), JsonPolicy::Strict);
-    assert_eq!(other.expect_err("two kinds").to_string(), "a json schema can't read avro data");
+    assert_eq!(other.expect_err("two kinds").to_string(), "a schema of type json can't read data of type avro");
 }
 
 #[test]

@@ -80,6 +80,9 @@ pub fn run(AddArgs { subject, file, kind, references, dry_run, common }: AddArgs
         let added = async { adding.add(&subject, schema, &adding.pin(&references).await?, &[]).await }.await;
         let Added { id, version, is_new } = added.with_context(|| format!("can't add {}", file.display()))?;
         session.schemas.check_topic().await;
+        if let Some(own) = session.own.as_ref().filter(|own| own.topic().known().state().topic().is_none() && dry_run) {
+            out::note(format!("warning: there is no topic {}, so no version was compared", own.topic().name()));
+        }
         if common.output.is_json() {
             let mut json = json!({"id": id, "subject": subject, "version": version, "type": kind, "added": is_new});
             if dry_run {
@@ -134,6 +137,10 @@ impl Adding<'_> {
                         "it can't be checked, since its import {} is new or changed\nnext: add that first",
                         escape(&name)
                     );
+                }
+                // It stays, even if the importing file is refused.
+                if added.is_new {
+                    out::note(format!("added the import {}", Name::Subject(escape(&name).into(), added.version)));
                 }
                 let version = added.version.context("the registry tells no version")?.into();
                 references.push(Reference { subject: name.clone(), name, version });

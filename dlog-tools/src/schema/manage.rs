@@ -145,12 +145,19 @@ pub fn adopt(AdoptArgs { next_id, common }: AdoptArgs) -> anyhow::Result<Exit> {
         let session = Session::open(&common).await?;
         let wrong = || ExitError::usage("`schema adopt` works on a topic, and --schema-registry names a URL");
         let registry = session.own.as_ref().ok_or_else(wrong)?;
-        let Adopted { is_new, subjects, next_id, mode, frozen } =
+        let Adopted { is_new, subjects, next_id, mode, frozen, conflicts } =
             registry.adopt(&session.client, next_id).await.map_err(error_of)?;
         for (subject, feature) in &frozen {
             let subject = escape(subject);
             out::note(format!(
                 "warning: subject {subject} takes no new versions, since dlog doesn't support {feature}"
+            ));
+        }
+        for (id, versions) in &conflicts {
+            out::note(format!(
+                "warning: different schemas have the id {id}, so its records may be misread: {}\nnext: delete all but \
+                 one of them permanently, and register those again",
+                escape(&versions.join(", "))
             ));
         }
         if mode != "READWRITE" {
@@ -163,6 +170,7 @@ pub fn adopt(AdoptArgs { next_id, common }: AdoptArgs) -> anyhow::Result<Exit> {
         match common.output.is_json() {
             true => out::json(&json!({
                 "topic": topic, "adopted": is_new, "subjects": subjects, "next_id": next_id, "mode": mode, "unsupported": frozen,
+                "conflicts": conflicts,
             }))?,
             false => out::line(&format!("topic {topic} is dlog's registry; subjects: {subjects}, next id: {next_id}"))?,
         }

@@ -246,8 +246,10 @@ impl State {
     /// The versions that the name may mean. Only an id has several, whose texts should be one schema.
     pub fn find(&self, name: &Name, with_deleted: bool) -> Vec<&Arc<Registered>> {
         match name {
-            Name::Id(SchemaId::Guid(guid), _) => self.versions().filter(|it| it.guid() == *guid).collect(),
-            Name::Id(SchemaId::Number(id), subject) => self.by_id(*id, subject.as_deref()),
+            Name::Id(SchemaId::Guid(guid), subject) => {
+                chosen(&Vec::from_iter(self.versions().filter(|it| it.guid() == *guid)), subject.as_deref())
+            }
+            Name::Id(SchemaId::Number(id), subject) => chosen(&Vec::from_iter(self.with_id(*id)), subject.as_deref()),
             Name::Subject(subject, _) if subject == FLOOR => Vec::new(),
             Name::Subject(subject, None) => Vec::from_iter(self.versions_of(subject).rfind(|it| !it.is_deleted())),
             Name::Subject(subject, Some(number)) => {
@@ -264,19 +266,20 @@ impl State {
         }
         references.finish()
     }
+}
 
-    /// Each context has its own ids. As in Confluent's registry, the subject chooses among them.
-    fn by_id(&self, id: u32, subject: Option<&str>) -> Vec<&Arc<Registered>> {
-        let all = || self.with_id(id).iter().filter(|it| it.subject.as_deref() != Some(FLOOR));
-        let mut found = Vec::from_iter(all().filter(|it| it.subject.as_deref() == subject));
-        if found.is_empty() {
-            found.extend(all().filter(|it| it.in_context().is_some_and(|(_, own)| Some(own) == subject)));
-        }
-        if found.is_empty() {
-            found.extend(all());
-        }
-        found
+/// Each context has its own ids, and one text has one GUID in all formats. As in Confluent's
+/// registry, the subject chooses among such versions.
+fn chosen<'a>(versions: &[&'a Arc<Registered>], subject: Option<&str>) -> Vec<&'a Arc<Registered>> {
+    let all = || versions.iter().copied().filter(|it| it.subject.as_deref() != Some(FLOOR));
+    let mut found = Vec::from_iter(all().filter(|it| it.subject.as_deref() == subject));
+    if found.is_empty() {
+        found.extend(all().filter(|it| it.in_context().is_some_and(|(_, own)| Some(own) == subject)));
     }
+    if found.is_empty() {
+        found.extend(all());
+    }
+    found
 }
 
 #[cfg(test)]
@@ -333,7 +336,10 @@ mod tests {
     fn the_subject_chooses_the_context() {
         let state = state(&[version("s", 1, 1, "a"), version(":.eu:t", 1, 1, "b")]);
         for (subject, wanted) in [("s", &["a"][..]), ("t", &["b"]), ("other", &["a", "b"])] {
-            assert_eq!(Vec::from_iter(state.by_id(1, Some(subject)).iter().map(|it| &it.schema)), wanted);
+            assert_eq!(
+                Vec::from_iter(chosen(&Vec::from_iter(state.with_id(1)), Some(subject)).iter().map(|it| &it.schema)),
+                wanted
+            );
         }
     }
 

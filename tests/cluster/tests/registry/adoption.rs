@@ -78,6 +78,8 @@ fn a_mirror_of_another_registry_is_served_and_then_adopted() {
     // The other registry starts again.
     write(&new, &[(json!({"keytype": "NOOP", "magic": 0}), json!(null))]);
     api.refuses("PUT /config", &json!({"compatibility": "NONE"}), 42205, "dlog schema adopt");
+    write(&new, &[version("one", 7_000, avro("One", &[])), version("other", 7_000, avro("Other", &[]))]);
+    run(&new, "schema adopt").expect_says(&["different schemas have the id 7000", "subject one", "subject other"]);
     write(&new, &[(json!({"keytype": "ASSOC", "resourceName": "t"}), json!({"subject": "new"}))]);
     new.dlog(["schema", "adopt"]).run().expect_code(11).expect_says(&["associations"]);
 }

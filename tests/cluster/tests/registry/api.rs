@@ -47,7 +47,8 @@ fn a_schema_has_one_id_in_every_spelling_and_subject() {
     let descriptor = api.call(&format!("GET /schemas/ids/{id}?format=serialized"));
     assert_eq!(descriptor["references"][0]["version"], 1);
     let descriptor = json!({"schemaType": "PROTOBUF", "schema": descriptor["schema"], "references": references});
-    assert_eq!(api.send("POST /subjects/whole", &descriptor)["id"], id);
+    api.refuses("POST /subjects/whole", &descriptor, 40403, "doesn't have this schema");
+    assert_eq!(api.send("POST /subjects/whole?normalize=true", &descriptor)["id"], id);
     assert_eq!(api.send("POST /subjects/whole/versions?normalize=True", &descriptor)["id"], id);
     // Its records name the message N by another index.
     let printed = api.send("POST /subjects/whole/versions", &descriptor);
@@ -55,6 +56,15 @@ fn a_schema_has_one_id_in_every_spelling_and_subject() {
     assert_eq!(api.call("GET /subjects/part.proto/versions/1/referencedby"), json!([id, id + 1]));
     let newest = api.call("GET /schemas?subjectPrefix=wh&latestOnly=True");
     assert_eq!(newest, json!([printed]));
+
+    // Kafka Connect leaves out the import of its options.
+    let id = api.register("c", &proto(r#"message C { int32 a = 1 [(confluent.field_meta) = { doc: "d" }]; }"#));
+    let descriptor = api.call(&format!("GET /schemas/ids/{id}?format=serialized"))["schema"].take();
+    assert_eq!(api.send("POST /subjects/c", &with(proto(""), "schema", descriptor))["id"], id);
+    let boolean = json!({"schema": r#"{"type":"boolean"}"#});
+    let guid = api.send("POST /subjects/of-avro/versions", &boolean)["guid"].take();
+    let id = api.register("of-json", &with(boolean, "schemaType", json!("JSON")));
+    assert_eq!(api.call(&format!("GET /schemas/guids/{}?subject=of-json", guid.as_str().unwrap()))["id"], id);
     run(&cluster, "topic compact _schemas");
     cluster.dlog("topic delete _schemas --yes".split(' ')).run().expect_code(11);
     cluster.finish();
@@ -179,11 +189,16 @@ fn an_import_keeps_its_ids_and_takes_none_that_is_in_use() {
     api.refuses("POST /subjects/u/versions", &placed("B", 1, 1), 42205, "another schema");
     api.refuses("POST /subjects/s/versions", &placed("C", 9, 5), 42205, "another id");
     api.refuses("POST /subjects/s/versions", &avro("C", &[]), 42205, "needs its id");
+    let foreign = with(placed("C", 9, 1), "guid", json!("11111111-2222-3333-4444-555555555555"));
+    api.refuses("POST /subjects/gone/versions", &foreign, 42205, "another GUID");
+    api.register("gone", &with(placed("C", 9, 1), "deleted", json!(true)));
+    api.refuses("POST /subjects/gone/versions", &placed("D", 10, 1), 42205, "permanently");
+    assert_eq!([api.call("GET /subjects"), api.call("GET /schemas/ids/9")["id"].take()], [json!(["s", "t"]), json!(9)]);
     api.send("PUT /mode", &json!({"mode": "READWRITE"}));
     api.refuses("PUT /mode/s", &json!({"mode": "IMPORT"}), 42205, "force");
     api.refuses("GET /mode/s", NONE, 40409, "of its own");
     let next = api.send("POST /subjects/s/versions", &with(avro("B", &[]), "schema", record("x.B", &[]).into()));
-    assert_eq!([&next["id"], &next["version"]], [701, 6]);
+    assert!(next["id"].as_u64() > Some(100_700) && next["version"] == 6, "the old registry may have given 701: {next}");
     cluster.finish();
 }
 
