@@ -3,7 +3,7 @@
 use prost::Message;
 use std::path::PathBuf;
 
-const FILES: [&str; 16] = [
+const FILES: [&str; 17] = [
     "dlog/v1/common.proto",
     "dlog/v1/log.proto",
     "dlog/v1/admin.proto",
@@ -17,9 +17,23 @@ const FILES: [&str; 16] = [
     "dlog/v1/replicas.proto",
     "dlog/v1/queues.proto",
     "dlog/v1/jobs.proto",
+    "dlog/v1/dead_jobs.proto",
     "dlog/v1/security.proto",
     "dlog/v1/peer.proto",
     "dlog/v1/recoveries.proto",
+];
+
+/// The types that are new in version 0.7. Older ones can get no fields.
+const EXTENSIBLE: [&str; 9] = [
+    "NodeHistory",
+    "QueueDetails",
+    "LetterRange",
+    "Death",
+    "ListLettersRequest",
+    "ListLettersResponse",
+    "LetterChange",
+    "ChangeLettersRequest",
+    "ChangeLettersResponse",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -31,7 +45,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     // in a stable order. `boxed`: nearly all messages come without a snapshot, and thousands a
     // second are moved about.
     let config = tonic_prost_build::configure().bytes(".").btree_map(".").boxed(".dlog.v1.RaftMessage.snapshot");
-    let config = config.message_attribute(".dlog.v1.NodeHistory", "#[non_exhaustive]");
+    let config =
+        EXTENSIBLE.iter().fold(config, |it, name| it.type_attribute(format!(".dlog.v1.{name}"), "#[non_exhaustive]"));
     config.skip_debug([".dlog.v1.NewPassword"]).codec_path("crate::codec::Codec").compile_fds(descriptors)?;
     Ok(())
 }

@@ -21,6 +21,20 @@ pub const DELAY_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
 /// The longest wait of one request for jobs.
 pub const WAIT_MAX: Duration = Duration::from_secs(20);
 
+/// The end of the name of the queue in which commands below level 8 note the letters that they have
+/// sent back.
+const PROGRESS_SUFFIX: &str = ".retried";
+
+/// The name of that queue for this one.
+pub fn progress_of(queue: &str) -> String {
+    format!("{queue}{PROGRESS_SUFFIX}")
+}
+
+/// The queue whose progress a queue of this name may have.
+pub fn progress_for(name: &str) -> Option<&str> {
+    name.strip_suffix(PROGRESS_SUFFIX)
+}
+
 /// Checks the parts of a call that settles jobs.
 ///
 /// # Errors

@@ -5,6 +5,7 @@ pub mod base64;
 pub mod cli;
 pub mod deletion;
 pub mod exit;
+pub mod jobs;
 pub mod out;
 pub mod records;
 pub mod retries;

@@ -46,6 +46,9 @@ pub struct Coordinator<C, const EPOCH_MAX: i16 = { transactions::EPOCH_MAX }> {
     dead_ranges: usize,
     allows_dead_jobs: bool,
     allows_lock_ends: bool,
+    allows_letters: bool,
+    /// The reasons of deaths that all queues keep.
+    deaths: usize,
     /// Groups that may have changed since the last step.
     touched: BTreeSet<String>,
     stepped: MonotonicTime,
@@ -77,6 +80,8 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
             dead_ranges: 0,
             allows_dead_jobs: false,
             allows_lock_ends: false,
+            allows_letters: false,
+            deaths: 0,
             touched: BTreeSet::new(),
             stepped: now,
             staging,
@@ -93,6 +98,10 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
 
     fn allow_dead_jobs(&mut self) {
         self.allows_dead_jobs = true;
+    }
+
+    fn allow_letters(&mut self) {
+        self.allows_letters = true;
     }
 
     fn allow_lock_ends(&mut self) {

@@ -335,6 +335,9 @@ impl<M: Machine> Leader<M> {
         if node.allows_dead_jobs() {
             machine.allow_dead_jobs();
         }
+        if node.allows_letters() {
+            machine.allow_letters();
+        }
         if node.allows_lock_ends() {
             machine.allow_lock_ends();
         }

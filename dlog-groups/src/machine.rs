@@ -65,6 +65,10 @@ pub trait Environment {
     fn allows_dead_jobs(&self) -> bool {
         true
     }
+    /// Whether every node can read which letters of queues wait.
+    fn allows_letters(&self) -> bool {
+        true
+    }
     /// Whether every node stores the ends of long locks.
     fn allows_lock_ends(&self) -> bool {
         true
@@ -115,6 +119,8 @@ pub trait Machine: Sized {
 
     /// Comes before a step once every node stores the ends of long locks.
     fn allow_lock_ends(&mut self) {}
+    /// Lets it store which letters wait, and why jobs died.
+    fn allow_letters(&mut self) {}
 
     /// Handles a request. The answer may come with a later request or step.
     fn take(

@@ -12,8 +12,11 @@
 //! ```
 
 mod dead;
+mod deaths;
 pub mod exchange;
 mod ledger;
+mod lettered;
+mod letters;
 mod loading;
 mod members;
 mod presets;
@@ -24,9 +27,10 @@ mod stored;
 pub(crate) use loading::Stored;
 pub(crate) use presets::Presets;
 pub use request::{
-    Answer, Beat, Configure, DeadChange, Definition, JobPage, JobState, Listed, Progress, Request, Status,
+    Answer, Beat, Configure, DeadChange, Definition, JobPage, JobState, LetterChange, LetterPage, LetterRange, Listed,
+    Progress, Request, Status,
 };
-pub use stored::definitions;
+pub use stored::{Death, definitions};
 
 use crate::changes::Change;
 use crate::error::GroupError;
@@ -34,12 +38,14 @@ use crate::machine::Now;
 use crate::message::Message;
 use crate::request::{CommittedOffset, Described, Partition, PhaseName};
 use crate::shared::LEAVES;
+use deaths::Deaths;
 use dlog_core::limits::MIB;
 use dlog_core::queue::settings::DEAD_LETTER;
 use dlog_core::queue::{KIND, Settings, check_topics};
 use dlog_core::{MonotonicTime, TopicId};
 use exchange::{Buried, Exchange, Exchanged, Offer, Refused, Setter, Span, Verdict};
 use ledger::{Ledger, Take};
+use letters::Letters;
 use members::Members;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -52,6 +58,8 @@ pub(crate) const COORDINATOR_BYTES_MAX: usize = 64 * MIB;
 /// With more ranges of dead jobs in a queue, or in all queues of a coordinator, further ones are dropped.
 const QUEUE_DEAD_RANGES_MAX: usize = 250_000;
 pub(crate) const COORDINATOR_DEAD_RANGES_MAX: usize = 1_000_000;
+/// With more reasons of deaths in all queues of a coordinator, each keeps only as many as it has.
+pub(crate) const COORDINATOR_DEATHS_MAX: usize = 200_000;
 /// The most ranges of jobs in one request or answer.
 pub const PAGE_RANGES_MAX: usize = 10_000;
 
@@ -72,6 +80,7 @@ struct Step<'a> {
     setter: &'a Setter,
     keeps_dead: bool,
     stores_lock_ends: bool,
+    deaths: Vec<Death>,
 }
 
 /// Invariant: `bytes` and `dead_ranges` are the sums of the ledgers'.
@@ -81,7 +90,14 @@ pub(crate) struct Queue {
     ledgers: BTreeMap<Partition, Ledger>,
     members: Members,
     pub(crate) bytes: usize,
-    pub(crate) dead_ranges: usize,
+    dead_ranges: usize,
+    letters: Letters,
+    /// The letters that are being sent back, and until when.
+    claims: BTreeMap<Span, MonotonicTime>,
+    deaths: Deaths,
+    pub(crate) stores_letters: bool,
+    /// Whether the coordinator lets it keep the reasons of further deaths.
+    pub(crate) may_keep_deaths: bool,
     pub(crate) stores_lock_ends: bool,
     /// Its locks have begun again at its load, and wait for a wall clock that can be trusted.
     has_restarted_locks: bool,
@@ -125,6 +141,11 @@ impl Definition {
             let text = format!("{topic} can't be both a topic of the queue and its dead-letter topic");
             return Err(GroupError::Setting(text));
         }
+        if !settings.remembers && settings.dead_letter.is_none() {
+            return Err(GroupError::Setting(
+                "only a queue with a dead-letter topic can forget its dead jobs".to_owned(),
+            ));
+        }
         let setter = if change.settings.contains_key(DEAD_LETTER) { &change.setter } else { &self.setter };
         Ok(Definition { topics, own, settings, setter: setter.clone() })
     }
@@ -143,6 +164,11 @@ impl Queue {
             members: Members::default(),
             bytes: 0,
             dead_ranges: 0,
+            letters: Letters::new(name),
+            claims: BTreeMap::new(),
+            deaths: Deaths::default(),
+            stores_letters: false,
+            may_keep_deaths: false,
             stores_lock_ends: false,
             has_restarted_locks: false,
             may_keep_dead: false,
@@ -171,12 +197,16 @@ impl Queue {
             setter,
             keeps_dead,
             stores_lock_ends: self.stores_lock_ends,
+            deaths: Vec::new(),
         };
         self.bytes -= ledger.runs.bytes;
         self.dead_ranges -= ledger.dead.len();
         let result = work(ledger, &mut step);
         self.bytes += ledger.runs.bytes;
         self.dead_ranges += ledger.dead.len();
+        for death in step.deaths.into_iter().filter(|_| self.stores_letters) {
+            self.deaths.note(turn.changes, &self.name, death, self.may_keep_deaths);
+        }
         self.touched.insert(partition);
         self.next_tick = self.next_tick.into_iter().chain(ledger.next_tick()).min();
         result
@@ -227,6 +257,8 @@ impl Queue {
     pub(crate) fn delete(mut self, turn: &mut Turn<'_>) {
         turn.changes.push((stored::queue_key(&self.name), None));
         self.drop_topics(turn, |_| true);
+        self.letters.delete(turn.changes);
+        self.deaths.delete(turn.changes, &self.name);
     }
 
     /// `has_room` says whether the coordinator may keep more runs.
@@ -309,13 +341,23 @@ impl Queue {
         id: u64,
         result: Result<Buried, String>,
     ) {
-        if self.ledgers.contains_key(&partition) {
+        if self.ledgers.get(&partition).is_some_and(|ledger| ledger.awaits_burial(id)) {
+            result.iter().for_each(|buried| self.note_letters(turn, buried));
             self.with(turn, partition, |ledger, step| ledger.buried(step, id, result));
         }
     }
 
+    /// Those of its dead jobs, with and without letters.
+    pub(crate) fn dead_ranges(&self) -> usize {
+        self.dead_ranges + self.letters.len()
+    }
+
+    pub(crate) fn deaths(&self) -> usize {
+        self.deaths.0.len()
+    }
+
     fn keeps_dead(&self) -> bool {
-        self.may_keep_dead && self.dead_ranges < QUEUE_DEAD_RANGES_MAX
+        self.may_keep_dead && self.dead_ranges() < QUEUE_DEAD_RANGES_MAX
     }
 
     pub(crate) fn jobs(&self, now: MonotonicTime, state: JobState, (first, offset): (Partition, u64)) -> JobPage {
@@ -393,6 +435,8 @@ impl Queue {
             definition: self.definition.clone(),
             partitions: self.ledgers.iter().map(|(partition, ledger)| (*partition, ledger.progress(now))).collect(),
             is_full: self.is_full() || !has_room,
+            remembered: self.letters.remembered,
+            first_letters: self.first_letters(),
         }
     }
 

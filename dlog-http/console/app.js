@@ -12,10 +12,12 @@ import { login, logout, useLink } from "./login.js";
 import { node, nodes } from "./nodes.js";
 import { overview } from "./overview.js";
 import { button, dialog, heading, problem } from "./parts.js";
+import { queue, queues } from "./queues.js";
 import { records } from "./records.js";
 import { subject, subjects } from "./schemas.js";
 import { settings } from "./settings.js";
 import { partitions, topics, troubled } from "./topics.js";
+import { users } from "./users.js";
 
 const PAGES = [
   [/^$/, overview],
@@ -29,13 +31,19 @@ const PAGES = [
   [/^partitions$/, troubled],
   [/^groups$/, groups],
   [/^groups\/([^/]+)$/, group],
+  [/^queues$/, queues],
+  [/^queues\/([^/]+)$/, queue],
+  [/^users$/, users],
   [/^nodes$/, nodes],
   [/^nodes\/([^/]+)$/, node],
   [/^schemas$/, subjects],
   [/^schemas\/([^/]+)$/, subject],
 ];
 // The path, name and minimum role of each section.
-const PARTS = [["", "Overview", "viewer"], ["topics", "Topics"], ["groups", "Groups"], ["nodes", "Nodes", "viewer"], ["schemas", "Schemas"]];
+const PARTS = [
+  ["", "Overview", "viewer"], ["topics", "Topics"], ["groups", "Groups"], ["queues", "Queues"], ["nodes", "Nodes", "viewer"],
+  ["schemas", "Schemas"], ["users", "Users", "admin"],
+];
 
 const [top, main, notice] = ["top", "page", "notice"].map((id) => document.getElementById(id));
 const path = () => location.hash.replace(/^#\/?/, "").split("?")[0];
@@ -102,7 +110,7 @@ function fail(error) {
     trouble = [lines, h("p.quiet", {}, `What you see is from ${new Date(shown.at).toLocaleTimeString("sv")}, ${age(ms / 1000)} ago.`)];
     main.classList.add("stale");
   } else {
-    const back = /^(groups|nodes|schemas)\//.exec(path())?.[1] ?? "topics";
+    const back = /^(groups|queues|nodes|schemas)\//.exec(path())?.[1] ?? "topics";
     const link = error.status < 500 && h("p", {}, h("a", { href: `#/${back}` }, `Show all ${back}`));
     show({ title, draw: () => [heading(title ?? "This page can't be shown"), h("div.card.reason", {}, lines, link)] });
   }

@@ -1,9 +1,10 @@
 // Consumer groups, how far behind they are, and whether that grows.
 
 import { ROWS, ask, hasRole, list, may, segment } from "./api.js";
+import { deleteGroup } from "./deletion.js";
 import { h } from "./dom.js";
 import { age, count, offsetText, visible, word } from "./format.js";
-import { button, command, empty, figure, finder, heading, pager, sought, state, table, topicLink } from "./parts.js";
+import { button, command, empty, figure, finder, heading, pager, queueLink, sought, state, table, topicLink } from "./parts.js";
 import { chart, plotColumn } from "./plot.js";
 import { seek } from "./seek.js";
 import { topicHead } from "./topics.js";
@@ -19,7 +20,10 @@ function trend(recent = [], now) {
   return steps.includes(1) ? state("warn.aside", "grows") : state("good.aside", "shrinks");
 }
 
-const groupCells = (one) => [h("a", { href: `#/groups/${segment(one.group)}` }, visible(one.group)), phase(one), count(one.members), count(one.lag)];
+const groupCells = (one) => [
+  one.protocol === "queue" ? queueLink(one.group) : h("a", { href: `#/groups/${segment(one.group)}` }, visible(one.group)),
+  phase(one), count(one.members), count(one.lag),
+];
 const COLUMNS = ["Group:name", "State:spark.extra", "Members:number.extra", "Records behind:number"];
 
 const noGroup = (title, topic) => empty(title,
@@ -72,11 +76,6 @@ function memberCells(member) {
   return [memberName(member), visible(has), has === gets ? "–" : visible(gets)];
 }
 
-const JOBS = ["Ready", "Locked", "Delayed", "Dying", "Dead", "Lost"];
-
-// A queue's lag counts finished jobs too, so these figures replace it.
-const jobFigures = (queue) => JOBS.map((name) => figure(name, count(queue[name.toLowerCase()])));
-
 async function withJobs(name) {
   // In a path, a proxy would decode the slash of "a/b", and the browser would drop "..".
   const found = await ask("group", { name });
@@ -98,8 +97,9 @@ export const group = (query, name) => ({
     const oldest = positions.reduce((most, at) => Math.max(most, at.lag_seconds ?? 0), 0);
     const movable = [...new Set(positions.map((at) => at.topic))].filter((topic) => may("read", topic));
     return [
-      heading(visible(name), movable.length > 0 && button("Reset offsets", () => seek(name, movable))),
-      h("dl.figures", {}, queue ? jobFigures(queue) : [
+      heading(visible(name), h("div.actions", {},
+        movable.length > 0 && button("Reset offsets", () => seek(name, movable)), button("Delete", () => deleteGroup(name, queue, found)))),
+      queue ? h("p", {}, "These are the offsets of the queue ", queueLink(name), ".") : h("dl.figures", {}, [
         figure("State", phase(found)), figure("Members", count(members.length)),
         figure("Records behind", [count(lag), " ", trend(recent.lag, lag)]), figure("Oldest unread", lag ? age(oldest) : "–")]),
       recent && h("dl.figures.alone", {}, chart("Records behind over time", { ...recent, lag: [...recent.lag, lag] }, "lag", count)),

@@ -4,7 +4,7 @@ import { ask, known, list, refreshNodes } from "./api.js";
 import { h } from "./dom.js";
 import { bytes, count, milliseconds, rate, some, visible } from "./format.js";
 import { downSince } from "./nodes.js";
-import { command, empty, figure, nodeLink, prose, topicLink } from "./parts.js";
+import { command, empty, figure, nodeLink, prose, queueLink, topicLink } from "./parts.js";
 import { chart } from "./plot.js";
 import { newTopic, topicTable } from "./topics.js";
 
@@ -33,8 +33,10 @@ function headline({ healthy, partitions, reasons }, { silent, thin }) {
 function subjectOf({ code, subject, warning }) {
   const node = known.nodes.find(({ name }) => name === subject);
   if (node && code === "node_down") return [nodeLink(subject), `, ${downSince(node)}`];
-  return [warning && "Warning for ", visible(subject)];
+  return [warning && "Warning for ", named({ code, subject })];
 }
+
+const named = ({ code, subject }) => (code.startsWith("queue_") && subject.startsWith("queue ") ? ["queue ", queueLink(subject.slice(6))] : visible(subject));
 
 // One card for each node that is down, and one for all other reasons of a kind.
 function reasonCards(health, { silent, thin }) {
@@ -45,7 +47,7 @@ function reasonCards(health, { silent, thin }) {
   const cards = [...kinds.values()].map(([first, ...same]) =>
     h(first.warning ? "div.card.reason.warning" : "div.card.reason", {},
       h("p", {}, h("strong", {}, subjectOf(first), ": "), visible(first.detail)),
-      same.length > 0 && h("p", {}, `Likewise: ${visible(same.slice(0, 8).map((one) => one.subject).join(", "))}`, same.length > 8 && " and more"),
+      same.length > 0 && h("p", {}, "Likewise: ", same.slice(0, 8).map((one, at) => [at > 0 && ", ", named(one)]), same.length > 8 && " and more"),
       first.next && h("p.quiet", {}, "Next: ", prose(first.next))));
   return h("section.reasons", {}, cards, silent + thin > 0 && h("p", {},
     silent > 0 && `${some(silent, "partition has", "partitions have")} no leader. `,

@@ -9,6 +9,7 @@ export const heading = (title, ...actions) => h("div.heading", {}, h("h1", {}, t
 export const state = (kind, text) => h(`span.state.${kind}`, {}, text);
 export const empty = (title, ...more) => h("div.card.empty", {}, h("p", {}, h("strong", {}, title)), more);
 export const topicLink = (name) => h("a", { href: `#/topics/${segment(name)}` }, name);
+export const queueLink = (name) => h("a", { href: `#/queues/${segment(name)}` }, visible(name));
 export const nodeLink = (name) => (hasRole("viewer") ? h("a", { href: `#/nodes/${segment(name)}` }, name) : name);
 
 // Lines break only between words, so that no flag is split at its dash.

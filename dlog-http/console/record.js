@@ -6,13 +6,15 @@ import { binaryKey, decode, failureOf, hasSchema, schemaTag, seen, tag } from ".
 import { h, redraw, refresh, tell } from "./dom.js";
 import { bytes, hex, moment, visible } from "./format.js";
 import { drawJson, linesOf } from "./json.js";
-import { button, copy, dialog, field, prose } from "./parts.js";
+import { button, copy, dialog, field, prose, queueLink } from "./parts.js";
 
 // Bytes of a value in a row, and in an opened one.
 export const ROW_BYTES = 400;
 const OPEN_BYTES = 65536;
 // The header of records with end-to-end encryption.
 const ENVELOPE = "dlog-envelope";
+// The header in which a dead letter names its queue.
+const DEAD_IN = "__dlq.errors.group";
 
 const text = (value) => (typeof value === "string" ? value : value.base64);
 const pathOf = (record) => `topics/${segment(record.topic)}/records/${record.partition}/${record.offset}`;
@@ -23,6 +25,9 @@ function shown(value, most) {
   if (!value) return tag(value == null ? "null" : "empty");
   return [value.base64 != null && tag("base64"), visible(text(value).slice(0, most)), text(value).length > most && "…"];
 }
+
+// The beginning of a value that has only been read in part.
+export const valueOf = (record) => (isEncrypted(record) ? tag("encrypted") : [shown(record.value, ROW_BYTES), record.value_bytes > ROW_BYTES && text(record.value).length <= ROW_BYTES && "…"]);
 
 const shownKey = ({ key, key_schema: schema }, most) => binaryKey(key) ?? [schemaTag(schema), shown(key, most)];
 
@@ -39,12 +44,13 @@ function headerFields(headers) {
   const line = (model) => {
     const [name, value] = [["name", model.key], ["value", model.value]].map(([part, content]) =>
       h("input", { "aria-label": `Header ${part}`, placeholder: part, autocomplete: "off", spellcheck: "false", ...filled(content) }));
-    const element = h("div.header", {}, name, value, button("Remove", () => { readers.delete(element); element.remove(); add.focus(); }, "plain"));
+    const isNull = h("input", { type: "checkbox" });
+    const element = h("div.header", {}, name, value, h("label.check", {}, isNull, "null"), button("Remove", () => { readers.delete(element); element.remove(); add.focus(); }, "plain"));
     const before = [name.value, value.value];
     readers.set(element, () => {
       const key = name.value === before[0] ? model.key : name.value;
       if (key == null && value.value) throw new Error(`The header with the value “${value.value}” needs a name.`);
-      return key == null ? [] : { key, value: value.value === before[1] ? model.value : value.value };
+      return key == null ? [] : { key, value: isNull.checked ? null : value.value === before[1] ? model.value : value.value };
     });
     return element;
   };
@@ -65,11 +71,12 @@ export function send(topic, model = { key: null, value: "", headers: [] }) {
       field("Key", "key", { placeholder: "none", ...filled(model.key) }),
       field("Partition", "partition", { type: "number", min: 0, value: model.partition, placeholder: "by its key" })),
     headers,
+    h("label.check", {}, h("input", { type: "checkbox", name: "tombstone" }), "A tombstone: null in place of the value"),
   ], "Send", async (said) => {
     // Fields change line breaks, so what wasn't edited is sent as it was read.
     const { results: [at] } = await post(`topics/${segment(topic)}/records`, {
       key: said.key === before.get("key") ? model.key : said.key || null,
-      value: said.value === before.get("value") ? model.value : said.value,
+      value: said.tombstone ? null : said.value === before.get("value") ? model.value : said.value,
       headers: readHeaders(),
       partition: said.partition ? Number(said.partition) : undefined,
     });
@@ -105,6 +112,7 @@ function details(record) {
   const [view, otherForm] = valueView(record, value, isCut);
   const pair = (name, content) => [h("dt", {}, name), h("dd", {}, content)];
   const isPlain = !isEncrypted(record);
+  const queue = record.headers.find((header) => header.key === DEAD_IN)?.value;
   const headerValue = ({ key, value }) => (key === ENVELOPE ? tag("envelope") : shown(value, 2000));
   return h("div.details", {},
     isPlain
@@ -123,7 +131,9 @@ function details(record) {
       isPlain && value && !isCut && button("Copy", () => copy(text(value)), "plain"),
       value && h("a", { href: `v1/${pathOf(record)}/value`, download: `${topic}-${partition}-${offset}` }, "Download"),
       // Readers would refuse a copy of an encrypted record as a replay.
-      isPlain && may("write", topic) && button("Send again", safely(async () => send(topic, await ask(pathOf(record)))), "plain"),
+      isPlain && !queue && may("write", topic) && button("Send again", safely(async () => send(topic, await ask(pathOf(record)))), "plain"),
+      // A copy of a dead letter would run nothing.
+      typeof queue === "string" && h("span", {}, "Retry it in the queue ", queueLink(queue)),
       h("a", { href: address(`#/topics/${segment(topic)}/records`, { partition: String(partition), from: String(offset), open: 1 }) }, "Link")));
 }
 

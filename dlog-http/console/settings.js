@@ -1,6 +1,7 @@
 // A topic's settings. Those that were set come before those that have their defaults.
 
 import { address, ask, may, request, segment } from "./api.js";
+import { deleteTopic } from "./deletion.js";
 import { h, refresh, tell } from "./dom.js";
 import { age, bytes, visible } from "./format.js";
 import { button, dialog, field, prose, state, table } from "./parts.js";
@@ -22,6 +23,8 @@ const RISKS = [
   [/^kv\.partitioner$/, "A table hides keys in other partitions than this gives them. `dlog topic alter --dry-run` counts those."],
 ];
 
+const UNLIMITED = ["-1", "unlimited"];
+
 const deletion = ({ records, is_upper_bound }) => records === null
   ? "The records that this deletes can't be counted now."
   : `This deletes ${is_upper_bound ? "up to " : ""}${records.toLocaleString("en")} records.`;
@@ -29,11 +32,14 @@ const deletion = ({ records, is_upper_bound }) => records === null
 async function preview(topic, key, value) {
   const change = { [key]: value };
   const { config, would_delete } = await alter(topic.name, change, true);
-  const [before, after] = [topic.config[key], config[key]].map((text = "default") =>
-    [h("code", {}, visible(text)), meaning(key, text) && ` (${meaning(key, text)})`]);
-  const risk = RISKS.find(([keys]) => keys.test(key));
+  // The node may know the setting by another name.
+  const changed = Object.keys({ ...topic.config, ...config }).filter((one) => !one.startsWith("inherited.") && config[one] !== topic.config[one]);
+  const shown = (one, text = "default") => [h("code", {}, visible(text)), meaning(one, text) && ` (${meaning(one, text)})`];
+  const line = (one) => h("p", {}, h("code", {}, one), ": ", shown(one, topic.config[one]), " → ", shown(one, config[one]));
+  const risk = RISKS.find(([keys]) => changed.some((one) => keys.test(one) && !UNLIMITED.includes(config[one])));
   const warning = [would_delete && deletion(would_delete), risk?.[1]].filter(Boolean).join(" ");
-  dialog("Change this setting?", [h("p", {}, h("code", {}, key), ": ", before, " → ", after), Boolean(warning) && h("p.bad", {}, prose(warning))], "Change", async () => {
+  const lines = changed.length ? changed.map(line) : h("p", {}, h("code", {}, key), " has this value already.");
+  dialog("Change this setting?", [lines, Boolean(warning) && h("p.bad", {}, prose(warning))], "Change", async () => {
     await alter(topic.name, change);
     tell("Changed.");
     refresh();
@@ -66,7 +72,8 @@ export const settings = (_, name) => ({
   load: () => ask(`topics/${segment(name)}`),
   draw: (topic) => [
     topicHead(name, "Settings"),
-    table("Settings", ["Setting", "Value", "That is:extra", "Source:short.extra", "Change:short.unnamed"], rows(topic)),
-    may("admin", name) && h("p.foot", {}, button("Add a setting", () => edit(topic))),
+    table("Settings", ["Setting", "Value", "Meaning:extra", "Source:short.extra", "Change:short.unnamed"], rows(topic)),
+    may("admin", name) && h("p.foot", {}, button("Add a setting", () => edit(topic)),
+      button("Delete this topic", () => deleteTopic(name).catch((error) => tell(error.message)))),
   ],
 });

@@ -12,7 +12,7 @@ use dlog_format::show::cluster::{HealthJson, StatusJson};
 use dlog_format::show::group::{GroupJson, GroupSummaryJson};
 use dlog_format::show::node::{NodeJson, describe_one};
 use dlog_format::show::series::SeriesJson;
-use dlog_format::units;
+use dlog_format::{jobs, units};
 use serde::Serialize;
 use std::cmp::Reverse;
 use utoipa::ToSchema;
@@ -137,10 +137,10 @@ pub async fn groups(mut call: Call) -> HttpResult {
     let topic = call.query.one("topic")?;
     let listing = Listing::take(&mut call.query, GROUP_ORDERS)?;
     let Listing { sort, limit, recent, .. } = listing;
-    let mut groups = match topic {
+    let mut groups = jobs::without_bookkeeping(match topic {
         Some(topic) => call.admin().list_groups_of(&topic).await?,
         None => call.admin().list_groups().await?,
-    };
+    });
     let total = listing.select(&mut groups, |group| &group.group);
     if sort == "lag" {
         groups.sort_by_key(|group| Reverse(group.lag_records));
@@ -157,14 +157,16 @@ pub async fn groups(mut call: Call) -> HttpResult {
     Ok(HttpResponse::json(&list).with(TOTAL, total))
 }
 
-pub async fn group(call: Call) -> HttpResult {
+pub async fn group(mut call: Call) -> HttpResult {
+    let name = call.name_in_path_or_query("group")?;
     call.query.end()?;
-    Ok(HttpResponse::json(&GroupJson::new(&call.admin().describe_group(call.name()).await?, units::now_ms())))
+    Ok(HttpResponse::json(&GroupJson::new(&call.admin().describe_group(&name).await?, units::now_ms())))
 }
 
-/// As [`group`], for names that don't survive in a path: proxies decode `%2F`, and clients drop `..`.
-pub async fn group_by_query(mut call: Call) -> HttpResult {
-    let name = call.query.one("name")?.filter(|name| !name.is_empty());
-    call.names = vec![name.ok_or_else(|| Problem::invalid("name is missing; write group?name=billing"))?];
-    group(call).await
+pub async fn delete_group(mut call: Call) -> HttpResult {
+    let name = call.name_in_path_or_query("group")?;
+    call.end_without_body().await?;
+    call.admin().delete_group(&name, Vec::new()).await?;
+    jobs::delete_bookkeeping(&call.admin(), &name).await;
+    Ok(HttpResponse::empty())
 }

@@ -9,6 +9,7 @@ use dlog_core::Offset;
 use dlog_core::batch::{BatchError, BatchHeader, OffsetRecord, Undecodable, decode_records};
 use dlog_core::error::ErrorCode;
 use dlog_core::limits::MIB;
+use dlog_format::records::cut;
 use dlog_format::records::format::{RecordJson, RecordView};
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -293,11 +294,6 @@ fn shaped(options: &ReadOptions, partition: u32, offset: u64, record: &Record) -
     let mut text = serde_json::to_vec(&json).expect("all keys are strings");
     text.shrink_to_fit();
     text
-}
-
-/// The first bytes of a value. Text is cut between two characters, so that it stays text.
-pub fn cut(value: &Bytes, most: usize) -> Bytes {
-    value.slice(..str::from_utf8(value).map_or(most.min(value.len()), |text| text.floor_char_boundary(most)))
 }
 
 #[cfg(test)]

@@ -18,6 +18,7 @@ mod follow;
 mod guard;
 mod ids;
 mod input;
+mod jobs;
 mod keys;
 mod lines;
 mod openapi;
@@ -39,6 +40,7 @@ pub mod settings;
 mod shared;
 mod span;
 mod topics;
+mod users;
 mod write;
 
 pub use connection::{begins_request, serve};

@@ -3,14 +3,15 @@
 use super::problem::Problem;
 use super::response::{HttpResponse, HttpResult};
 use super::routes::{Call, within};
-use super::topics::parsed_within;
+use super::topics::{Listing, TOTAL, parsed_within};
 use dlog_client::queue::{Queue, QueueSettings, Verdict};
-use dlog_client::{Client, Isolation, Outcome};
+use dlog_client::{Client, ErrorCode, Isolation, Outcome};
 use dlog_core::limits::KIB;
-use dlog_core::queue::{JOBS_MAX, WAIT_MAX};
+use dlog_core::queue::{JOBS_MAX, KIND, WAIT_MAX};
 use dlog_format::records::range;
 use dlog_format::show::queue::{JobJson, QueueJson, ResultsJson};
-use dlog_format::units;
+use dlog_format::{jobs, units};
+use futures_util::future::join_all;
 use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -21,6 +22,7 @@ use utoipa::ToSchema;
 const BODY_BYTES_MAX: usize = 256 * KIB;
 /// The most queues whose leaders are remembered for one login.
 const QUEUES_MAX: usize = 256;
+const DESCRIBED_AT_ONCE: usize = 16;
 
 /// The queues of one login. Its takes share their waits.
 #[derive(Default)]
@@ -71,6 +73,9 @@ struct NewSettingsJson {
     /// Null or empty for none
     #[serde(default, deserialize_with = "null_as_empty")]
     dead_letter: Option<String>,
+    /// False lets the queue forget the jobs that it has copied there
+    #[schema(nullable = false)]
+    remember_dead: Option<bool>,
     #[schema(inline, nullable = false)]
     isolation: Option<IsolationJson>,
 }
@@ -100,16 +105,28 @@ pub struct ReceiptsJson {
     receipts: Vec<String>,
 }
 
-pub async fn describe(call: Call) -> HttpResult {
-    call.query.end()?;
-    Ok(HttpResponse::json(&QueueJson::new(&call.admin().describe_queue(call.name()).await?)))
+pub async fn list(mut call: Call) -> HttpResult {
+    let (listing, admin) = (Listing::take(&mut call.query, &["name"])?, call.admin());
+    let mut groups = jobs::without_bookkeeping(admin.list_groups().await?);
+    groups.retain(|group| group.kind == KIND);
+    let mut total = listing.select(&mut groups, |group| &group.group);
+    groups.truncate(listing.limit as usize);
+    let mut queues = Vec::new();
+    for some in groups.chunks(DESCRIBED_AT_ONCE) {
+        for described in join_all(some.iter().map(|group| admin.describe_queue(&group.group))).await {
+            match described {
+                Err(error) if error.code() == ErrorCode::UnknownGroup => total -= 1,
+                described => queues.push(described?),
+            }
+        }
+    }
+    Ok(HttpResponse::json(&Vec::from_iter(queues.iter().map(QueueJson::new))).with(TOTAL, total))
 }
 
-/// As [`describe`], for names that don't survive in a path.
-pub async fn describe_by_query(mut call: Call) -> HttpResult {
-    let name = call.query.one("name")?.filter(|name| !name.is_empty());
-    call.names = vec![name.ok_or_else(|| Problem::invalid("name is missing; write queue?name=thumbnails"))?];
-    describe(call).await
+pub async fn describe(mut call: Call) -> HttpResult {
+    let name = call.name_in_path_or_query("queue")?;
+    call.query.end()?;
+    Ok(HttpResponse::json(&QueueJson::new(&call.admin().describe_queue(&name).await?)))
 }
 
 pub async fn put(mut call: Call) -> HttpResult {
@@ -124,6 +141,7 @@ pub async fn put(mut call: Call) -> HttpResult {
     settings.max_locked = new.max_locked;
     settings.retry_delay = new.retry_delay_ms.map(Duration::from_millis);
     settings.dead_letter = new.dead_letter;
+    settings.remembers_dead = new.remember_dead;
     settings.isolation = new.isolation.map(|isolation| match isolation {
         IsolationJson::Committed => Isolation::Committed,
         IsolationJson::Uncommitted => Isolation::Uncommitted,

@@ -6,7 +6,7 @@ use super::openapi::{self, Operation, operations};
 use super::problem::{Extension, Problem};
 use super::query::{Query, segment};
 use super::response::{HttpResponse, HttpResult};
-use super::{Gateway, cluster, decoded, ids, keys, queues, read, recent, session, topics, write};
+use super::{Gateway, cluster, decoded, ids, jobs, keys, queues, read, recent, session, topics, users, write};
 use dlog_client::{Admin, Error, Outcome};
 use dlog_core::error::ErrorCode;
 use dlog_format::units;
@@ -82,11 +82,21 @@ routes! {
     GET    "nodes/{node}"                                      Read   cluster::node,      describe_node;
     POST   "nodes/{node}/drain"                                Change cluster::drain,     drain_node;
     POST   "nodes/{node}/undrain"                              Change cluster::undrain,   undrain_node;
+    GET    "users"                                             Read   users::list,        list_users;
     GET    "groups"                                            List   cluster::groups,    list_groups;
     GET    "groups/{group}"                                    Read   cluster::group,     describe_group;
-    GET    "group"                                             Read   cluster::group_by_query, describe_group_by_query;
+    DELETE "groups/{group}"                                    Change cluster::delete_group, delete_group;
+    DELETE "group"                                             Change cluster::delete_group, delete_group_by_query;
+    GET    "group"                                             Read   cluster::group,     describe_group_by_query;
     POST   "group/seek"                                        Change super::seek::seek,  seek_group;
-    GET    "queue"                                             Read   queues::describe_by_query, describe_queue_by_query;
+    GET    "queue"                                             Read   queues::describe,   describe_queue_by_query;
+    GET    "queue/jobs"                                        Read   jobs::list,         list_jobs_by_query;
+    POST   "queue/retry"                                       Change jobs::retry,        retry_jobs_by_query;
+    POST   "queue/discard"                                     Change jobs::discard,      discard_jobs_by_query;
+    GET    "queues"                                            List   queues::list,       list_queues;
+    GET    "queues/{queue}/jobs"                               Read   jobs::list,         list_jobs;
+    POST   "queues/{queue}/retry"                              Change jobs::retry,        retry_jobs;
+    POST   "queues/{queue}/discard"                            Change jobs::discard,      discard_jobs;
     GET    "queues/{queue}"                                    Read   queues::describe,   describe_queue;
     PUT    "queues/{queue}"                                    Change queues::put,        put_queue;
     POST   "queues/{queue}/take"                               Write  queues::take,       take_jobs;
@@ -158,6 +168,23 @@ impl Call {
     /// The topic, node or group that the path names.
     pub fn name(&self) -> &str {
         &self.names[0]
+    }
+
+    /// The name of a group or a queue. Some don't survive in a path: proxies decode `%2F`, and clients
+    /// drop `..`. So each such call has a second route, with `?name`.
+    pub fn name_in_path_or_query(&mut self, route: &str) -> Result<String, Problem> {
+        if let Some(name) = self.names.first() {
+            return Ok(name.clone());
+        }
+        let name = self.query.one("name")?.filter(|name| !name.is_empty());
+        name.ok_or_else(|| Problem::invalid(format!("name is missing; write {route}?name=billing")))
+    }
+
+    /// Ends the parameters of a change that has no body. A `dry_run` there must not be ignored.
+    pub async fn end_without_body(&mut self) -> Result<(), Problem> {
+        self.query.end()?;
+        let is_empty = matches!(self.body.whole().await?.trim_ascii(), b"" | b"{}");
+        is_empty.then_some(()).ok_or_else(|| Problem::invalid("this call has no body; write its parameters after a ?"))
     }
 
     /// Runs `act` for the path's topic, and retries once if the cached metadata was stale: the topic

@@ -7,6 +7,9 @@ const NAMES: [&str; 6] = ["topic", "partition", "offset", "group", "delivery.cou
 /// The end of the message of a letter that lacks its job's key, value and headers.
 pub const NOT_COPIED: &str = "; its record could not be copied";
 
+/// The header in which a leader tells the offset of the first letter that it has appended.
+pub const BASE_OFFSET_HEADER: &str = "dlog-base-offset";
+
 /// The job of a dead letter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Origin {

@@ -40,5 +40,16 @@ pub use dlog_core::Acks;
 /// time.
 pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/dlog_descriptor.bin"));
 
+/// Makes a message that is `non_exhaustive`. Other fields have their defaults.
+#[macro_export]
+#[doc(hidden)]
+macro_rules! message {
+    ($name:ident { $($field:ident: $value:expr),* $(,)? }) => {{
+        let mut message = $crate::v1::$name::default();
+        $(message.$field = $value;)*
+        message
+    }};
+}
+
 /// The header in which the answer to `WhoAmI` has the cluster's feature level.
 pub const FEATURE_LEVEL_HEADER: &str = "dlog-feature-level";

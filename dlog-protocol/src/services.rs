@@ -41,6 +41,7 @@ bounded! {
     defaults_client, defaults_server: defaults_client::DefaultsClient, defaults_server::DefaultsServer, Defaults;
     replicas_client, replicas_server: replicas_client::ReplicasClient, replicas_server::ReplicasServer, Replicas;
     queues_client, queues_server: queues_client::QueuesClient, queues_server::QueuesServer, Queues;
+    dead_jobs_client, dead_jobs_server: dead_jobs_client::DeadJobsClient, dead_jobs_server::DeadJobsServer, DeadJobs;
     jobs_client, jobs_server: jobs_client::JobsClient, jobs_server::JobsServer, Jobs;
     queue_peer_client, queue_peer_server: queue_peer_client::QueuePeerClient, queue_peer_server::QueuePeerServer, QueuePeer;
     security_client, security_server: security_client::SecurityClient, security_server::SecurityServer, Security;

@@ -138,6 +138,8 @@ pub const LEVEL_OF_NOTED_CHANGES: u32 = 7;
 pub const LEVEL_OF_EXPIRATIONS: u32 = 8;
 /// The level from which queues store when long locks end. An older coordinator would store no renewal.
 pub const LEVEL_OF_LOCK_ENDS: u32 = 8;
+/// The level from which queues remember why jobs died, and those that have letters.
+pub const LEVEL_OF_LETTERS: u32 = 8;
 /// The level from which the catalogue has the gaps of forced recoveries.
 pub const LEVEL_OF_RECOVERY_GAPS: u32 = 8;
 /// The level from which topics remember the defaults that they have inherited.

@@ -107,12 +107,28 @@ pub(super) fn run_for(command: GroupCommand, kind: Kind) -> anyhow::Result<Exit>
 
 async fn list(args: ShowArgs, kind: Kind) -> anyhow::Result<Exit> {
     let client = args.client.connect().await?;
-    let mut groups = client.admin().list_groups().await.with_context(|| format!("can't list the {}s", kind.word()))?;
+    let groups = client.admin().list_groups().await.with_context(|| format!("can't list the {}s", kind.word()))?;
+    let mut groups = dlog_format::jobs::without_bookkeeping(groups);
     groups.retain(|group| kind == Kind::Any || group.kind == dlog_core::queue::KIND);
+    let (mut json, mut rows) = (show::group::list_json(&groups), show::group::list_rows(&groups));
+    let mut headings = show::group::LIST_HEADINGS.to_vec();
+    if kind == Kind::Queue {
+        let (admin, state) = (client.admin(), headings.iter().position(|it| *it == "STATE").unwrap_or_default());
+        let described = futures_util::future::join_all(groups.iter().map(|it| admin.describe_queue(&it.group))).await;
+        headings.push("DEAD");
+        for (index, dead) in described.into_iter().map(|queue| queue.ok()?.dead_waiting).enumerate() {
+            json[index]["dead_waiting"] = dead.into();
+            rows[index].push(dead.map_or_else(|| "-".to_owned(), |count| count.to_string()));
+            // Kafka's word means that it has no workers, and not that it has no jobs.
+            if groups[index].state() == dlog_client::v1::GroupState::Empty {
+                rows[index][state] = "idle".to_owned();
+            }
+        }
+    }
     if args.output.is_json() {
-        out::json(&show::group::list_json(&groups))?;
+        out::json(&json)?
     } else {
-        table::print(&show::group::LIST_HEADINGS, &show::group::list_rows(&groups))?;
+        table::print(&headings, &rows)?
     }
     Ok(Exit::Done)
 }
@@ -162,8 +178,13 @@ async fn delete_one(
         jobs.with_context(|| format!("can't delete {shown}"))?.map(|jobs| format!(", and {jobs}")).unwrap_or_default();
     if kind == Kind::Queue {
         let dead =
-            queue_losses::dead_jobs(&client.admin(), group).await.with_context(|| format!("can't delete {shown}"))?;
-        let dead = dead.iter().filter(|it| topics.is_empty() || topics.contains(&it.topic));
+            match dlog_format::jobs::Known::find(&client.admin(), group, dlog_client::v1::JobState::Dead, u64::MAX)
+                .await
+            {
+                Err(error) if !error.is_retryable() => Default::default(),
+                known => known.with_context(|| format!("can't delete {shown}"))?,
+            };
+        let dead = dead.ranges().filter(|it| topics.is_empty() || topics.contains(&it.topic));
         if let count @ 1.. = dead.map(|it| it.end - it.first).sum::<u64>() {
             jobs += &format!(", and {count} dead jobs");
         }
@@ -176,6 +197,9 @@ async fn delete_one(
     }
     let deleted = client.admin().delete_group(group, topics.to_vec()).await;
     let positions = deleted.with_context(|| format!("can't delete {shown}"))?;
+    if topics.is_empty() {
+        dlog_format::jobs::delete_bookkeeping(&client.admin(), group).await;
+    }
     out::note(match topics {
         [] => format!("deleted {shown} with {positions} committed offsets{jobs}"),
         _ => format!("deleted {positions} committed offsets{of} in {shown}{jobs}"),

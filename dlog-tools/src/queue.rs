@@ -2,11 +2,9 @@
 
 mod commands;
 mod dead;
+mod descendants;
 mod jobs;
-mod letters;
 mod work;
-
-pub(super) use letters::progress_of;
 
 use super::each::{self, each};
 use super::{group, queue_losses};
@@ -60,7 +58,7 @@ pub enum QueueCommand {
     Reject {
         #[command(flatten)]
         receipts: jobs::Receipts,
-        /// The message in their dead letters, at most 256 bytes
+        /// Why they are dead, at most 256 bytes
         #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
         reason: String,
     },
@@ -68,7 +66,7 @@ pub enum QueueCommand {
     Renew(jobs::Receipts),
     /// List the jobs that are dead, delayed or locked
     Jobs(dead::JobsArgs),
-    /// Give dead jobs fresh deliveries, in place or from the dead-letter topic
+    /// Redeliver dead jobs, each with all its deliveries
     Retry {
         #[command(flatten)]
         dead: dead::DeadArgs,
@@ -76,7 +74,7 @@ pub enum QueueCommand {
         #[arg(long)]
         overwrite: bool,
     },
-    /// Give up the dead jobs that a queue keeps itself
+    /// Give up dead jobs
     Discard {
         #[command(flatten)]
         dead: dead::DeadArgs,
@@ -117,6 +115,10 @@ pub struct ChangeArgs {
     /// The topic that gets copies of dead jobs, or '' for none [default: none]
     #[arg(long, value_name = "TOPIC")]
     dead_letter: Option<String>,
+    /// With false, the queue forgets the jobs that it has copied there: for letters that your own
+    /// program handles [default: true]
+    #[arg(long, value_name = "true|false", value_parser = units::switch)]
+    remember_dead: Option<bool>,
     /// With uncommitted, records of open and aborted transactions are jobs too [default: committed]
     #[arg(long, value_name = "committed|uncommitted", value_parser = isolation)]
     isolation: Option<Isolation>,
@@ -183,6 +185,7 @@ impl ChangeArgs {
         settings.max_locked = self.max_locked;
         settings.retry_delay = self.retry_delay;
         settings.dead_letter.clone_from(&self.dead_letter);
+        settings.remembers_dead = self.remember_dead;
         settings.isolation = self.isolation;
         // An earlier `--from` was meant for the topics of its own command.
         settings.from = (!self.topic.is_empty()).then(|| self.from.unwrap_or(From::Earliest).start());
@@ -218,7 +221,7 @@ fn change(args: &ChangeArgs, mode: v1::QueueMode) -> anyhow::Result<Exit> {
             if let Some(old) = before.and_then(|it| it.dead_letter).filter(|old| Some(old) != args.dead_letter.as_ref())
             {
                 out::note(format!(
-                    "warning: `dlog queue retry` finds the letters in {old} only with that dead-letter topic"
+                    "warning: `dlog queue retry` may miss the letters in {old} whose jobs the queue doesn't remember"
                 ));
             }
         }
@@ -238,6 +241,7 @@ fn change(args: &ChangeArgs, mode: v1::QueueMode) -> anyhow::Result<Exit> {
                 out::note(queue_losses::of_replaced_jobs(queue, topic));
             }
         }
+        note_retention(&admin, args.dead_letter.as_deref().unwrap_or_default()).await;
         // Until the upgrade is finished, only a topic keeps dead jobs.
         if args.dead_letter.as_deref().map_or(mode == v1::QueueMode::Create, str::is_empty)
             && !admin.list_jobs(queue, v1::JobState::Dying).await.is_ok_and(|listed| listed.keeps_dead)
@@ -250,6 +254,16 @@ fn change(args: &ChangeArgs, mode: v1::QueueMode) -> anyhow::Result<Exit> {
         }
         Ok(Exit::Done)
     })
+}
+
+/// A dead-letter topic may have inherited a retention that nobody has chosen for it.
+async fn note_retention(admin: &Admin, topic: &str) {
+    let Ok(described) = admin.describe_topic(topic).await else { return };
+    for name in ["retention.ms", "retention.bytes"] {
+        if let Some(limit) = described.config.get(name).filter(|limit| !["unlimited", "-1"].contains(&limit.as_str())) {
+            out::note(format!("retention deletes the letters in {topic}: {name}={limit}"));
+        }
+    }
 }
 
 /// Describes a queue, and waits until `deadline` for partitions that have no leader, as after a restart.

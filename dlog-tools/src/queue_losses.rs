@@ -1,11 +1,11 @@
 //! Says which jobs of queues a command takes away, since no count of a queue shows them afterwards.
 
 use super::backup::create::sees_all;
-use super::queue::progress_of;
 use dlog_client::queue::{JobCounts, QueueDescription};
 use dlog_client::v1::{JobRange, JobState};
 use dlog_client::{Admin, Client, Error, ErrorCode};
 use dlog_core::text::escape;
+use dlog_format::jobs::{self, Jobs};
 use futures_util::future::join_all;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -31,7 +31,7 @@ impl Queues {
     pub async fn find(client: &Client) -> Queues {
         let admin = &client.admin();
         let mut groups = match in_time(admin.list_groups()).await {
-            Ok(groups) => groups,
+            Ok(groups) => jobs::without_bookkeeping(groups),
             Err(why) => return Queues(vec![Err(Unknown { who: "a queue".into(), why })]),
         };
         groups.retain(|group| group.kind == dlog_core::queue::KIND);
@@ -62,16 +62,6 @@ impl Queues {
     /// The warnings for a topic that loses these offsets of its partitions.
     pub fn of_trim(&self, topic: &str, cuts: &BTreeMap<u32, Range<u64>>) -> Vec<String> {
         let unfinished = self.warnings(topic, |queue| {
-            // After a retry, the queue that has its progress gives the warning.
-            let mut all = self.0.iter().flatten().map(|known| &known.queue);
-            if queue.dead_letter.as_deref() == Some(topic)
-                && !all.any(|it| it.queue == progress_of(&queue.queue) && it.topics.iter().any(|own| own == topic))
-            {
-                return Some(format!(
-                    "warning: queue {} loses dead letters that were never retried",
-                    escape(&queue.queue)
-                ));
-            }
             let lost = queue.partitions.iter().filter(|one| one.topic == topic).filter_map(|one| {
                 let (cut, jobs) = (cuts.get(&one.partition)?, one.jobs);
                 let unfinished = jobs.ready.map_or(u64::MAX, |ready| ready + jobs.locked + jobs.delayed + jobs.dying);
@@ -85,7 +75,7 @@ impl Queues {
     }
 
     /// The warnings for a topic that is about to be deleted.
-    pub fn of_deletion(&self, topic: &str) -> Vec<String> {
+    pub async fn of_deletion(&self, client: &Client, topic: &str) -> Vec<String> {
         let unfinished = self.warnings(topic, |queue| {
             let name = escape(&queue.queue);
             if queue.dead_letter.as_deref() == Some(topic) {
@@ -94,7 +84,44 @@ impl Queues {
             let jobs = unfinished(queue, |of, _| of == topic)?;
             Some(format!("warning: with {topic}, queue {name} loses {jobs}"))
         });
-        [unfinished, self.of_dead_jobs(topic, |_| 0..u64::MAX)].concat()
+        [unfinished, self.of_dead_jobs(topic, |_| 0..u64::MAX), self.of_letters(client, topic, |_| 0..u64::MAX).await]
+            .concat()
+    }
+
+    /// The warnings for the waiting letters among the offsets that each partition loses.
+    pub async fn of_letters(&self, client: &Client, topic: &str, cut: impl Fn(u32) -> Range<u64>) -> Vec<String> {
+        let mut warnings = Vec::new();
+        for Known { queue, .. } in self.0.iter().flatten().filter(|it| it.queue.dead_letter.as_deref() == Some(topic)) {
+            let name = escape(&queue.queue);
+            let letters = in_time(waiting_letters(client, &queue.queue, topic)).await;
+            match letters
+                .map(|all| all.into_iter().filter(|(partition, offset)| cut(*partition).contains(offset)).count())
+            {
+                Ok(0) => {}
+                Ok(count) => {
+                    warnings.push(format!("warning: queue {name} loses {count} dead letters that were never retried"))
+                }
+                Err(why) => {
+                    warnings.push(format!("warning: queue {name} may lose dead letters that were never retried: {why}"))
+                }
+            }
+        }
+        warnings
+    }
+
+    /// The warnings for a topic whose retention becomes shorter.
+    pub fn of_retention(&self, topic: &str) -> Vec<String> {
+        let count =
+            |known: &Known| known.dead.iter().filter(|it| it.topic == topic).map(|it| it.end - it.first).sum::<u64>();
+        let affected = self.0.iter().flatten().filter(|known| count(known) > 0);
+        let warning = |it: &Known| {
+            format!(
+                "warning: queue {} loses up to {} dead jobs, which then can't be retried",
+                escape(&it.queue.queue),
+                count(it)
+            )
+        };
+        affected.map(warning).collect()
     }
 
     /// The warnings for the dead jobs among the offsets that each partition loses.
@@ -145,7 +172,21 @@ impl Queues {
     }
 }
 
-/// The dead jobs that a queue keeps itself. It keeps none until the upgrade is finished, or once it
+/// The partitions and offsets of a queue's letters in a topic that are not settled.
+pub async fn waiting_letters(client: &Client, queue: &str, topic: &str) -> Result<Vec<(u32, u64)>, Error> {
+    let mut known = jobs::Known::find(&client.admin(), queue, JobState::Dead, u64::MAX).await?;
+    known.jobs.clear();
+    let is_whole = known.hidden == 0;
+    let (mut all, mut letters) = (Jobs::new(client, known), Vec::new());
+    while let Some(job) = all.next().await? {
+        letters.extend(job.letter.filter(|it| it.topic == topic).map(|it| (it.partition, it.first)));
+    }
+    let text = "this login may not read all of its letters";
+    let forbidden = dlog_core::ErrorDetail::rejected(ErrorCode::PermissionDenied, dlog_core::Stage::Client, text);
+    if is_whole && !all.has_forbidden_letters { Ok(letters) } else { Err(forbidden.into()) }
+}
+
+/// The dead jobs without letters. A queue keeps none until the upgrade is finished, or once it
 /// is deleted.
 pub async fn dead_jobs(admin: &Admin, queue: &str) -> Result<Vec<JobRange>, Error> {
     match admin.list_jobs(queue, JobState::Dead).await {
@@ -197,7 +238,7 @@ mod tests {
         let options = ClientOptions::new(["127.0.0.1:1"]).with_timeout(Duration::from_millis(50));
         let client = Client::lazy(options, None).expect("it has a server");
         let queues = Queues::find(&client).await;
-        for warnings in [queues.of_deletion("t"), queues.of_compaction("t")] {
+        for warnings in [queues.of_deletion(&client, "t").await, queues.of_compaction("t")] {
             assert!(warnings.concat().contains("it is unknown whether a queue uses t"), "{warnings:?}");
         }
     }

@@ -224,7 +224,7 @@ fn delete(args: DeleteArgs) -> anyhow::Result<Exit> {
             let client = args.client.connect().await?;
             let queues = queue_losses::Queues::find(&client).await;
             each(&args.names, async |name| {
-                delete_now(&client, name.as_str(), args.dry_run, queues.of_deletion(name.as_str())).await
+                delete_now(&client, name.as_str(), args.dry_run, queues.of_deletion(&client, name.as_str()).await).await
             })
             .await
         });
@@ -241,7 +241,7 @@ async fn ask_and_delete(client: &Client, name: &str) -> anyhow::Result<()> {
     let plan = client.admin().delete_topic(name, true).await;
     let plan =
         similar::explain(&client.admin(), name, plan).await.with_context(|| format!("can't delete topic {name}"))?;
-    queue_losses::Queues::find(client).await.of_deletion(name).into_iter().for_each(out::note);
+    queue_losses::Queues::find(client).await.of_deletion(client, name).await.into_iter().for_each(out::note);
     out::note(format!(
         "Topic {name}, its {} partitions and all their records will be permanently deleted. Type its name \
          to confirm:",

@@ -24,6 +24,9 @@ pub struct QueueSettings {
     /// The topic that gets copies of dead jobs. By default, and if it is empty, the queue keeps
     /// their offsets instead; see [`Admin::list_jobs`](crate::Admin::list_jobs).
     pub dead_letter: Option<String>,
+    /// Whether the queue remembers the jobs that have letters, so that they can be retried in place.
+    /// By default it does. Setting this needs version 0.7.
+    pub remembers_dead: Option<bool>,
     /// Whether records of open and aborted transactions are jobs. By default they are not.
     pub isolation: Option<Isolation>,
     /// Where the queue begins in topics that are added: by default at the earliest record, or else
@@ -55,6 +58,7 @@ impl QueueSettings {
             (settings::MAX_LOCKED, self.max_locked.map(|count| count.to_string())),
             (settings::RETRY_DELAY, self.retry_delay.map(millis)),
             (settings::DEAD_LETTER, self.dead_letter.clone()),
+            (settings::REMEMBERS, self.remembers_dead.map(|is_on| is_on.to_string())),
             (settings::ISOLATION, self.isolation.map(isolation)),
             (settings::FROM, self.from.map(from).transpose()?),
         ];
@@ -83,6 +87,15 @@ pub struct QueueDescription {
     pub retry_delay: Duration,
     /// The topic that gets copies of dead jobs.
     pub dead_letter: Option<String>,
+    /// Whether it remembers the jobs that have letters.
+    pub remembers_dead: bool,
+    /// The dead jobs that it remembers, and that were neither retried nor discarded. It is `None`
+    /// until the upgrade to version 0.7 is finished.
+    pub dead_waiting: Option<u64>,
+    /// How often a job has died; `None` likewise.
+    pub died: Option<u64>,
+    /// For how long its oldest ready job has waited, if there is one and that is known.
+    pub oldest_ready: Option<Duration>,
     /// Which records of transactions are jobs.
     pub isolation: Isolation,
     /// Whether so many jobs are unfinished that it hands out only retries.
@@ -138,6 +151,15 @@ impl JobCounts {
 }
 
 impl QueueDescription {
+    pub(crate) fn with_details(details: v1::QueueDetails) -> Result<QueueDescription, Error> {
+        Ok(QueueDescription {
+            dead_waiting: Some(details.dead_waiting),
+            died: Some(details.died),
+            oldest_ready: details.oldest_ready_ms.map(Duration::from_millis),
+            ..QueueDescription::new(details.described.unwrap_or_default())?
+        })
+    }
+
     pub(crate) fn new(described: v1::DescribeQueueResponse) -> Result<QueueDescription, Error> {
         let v1::QueueDefinition { queue, topics, settings: mut own } = described.definition.unwrap_or_default();
         // A later version may have more settings.
@@ -161,6 +183,10 @@ impl QueueDescription {
             retry_delay: settings.retry_delay,
             dead_letter: settings.dead_letter.map(|topic| topic.to_string()),
             isolation: if settings.is_committed { Isolation::Committed } else { Isolation::Uncommitted },
+            remembers_dead: settings.remembers,
+            dead_waiting: None,
+            died: None,
+            oldest_ready: None,
             is_full: described.full,
             jobs: JobCounts::new(described.jobs),
             partitions: partitions.collect(),

@@ -5,7 +5,8 @@ use super::queue_description::{QueueDescription, QueueSettings};
 use crate::client::Retry;
 use crate::connection::Connection;
 use crate::error::Error;
-use dlog_protocol::{services, v1};
+use dlog_core::ErrorCode;
+use dlog_protocol::{message, services, v1};
 use std::time::Duration;
 
 /// The most ranges that a node takes in one request.
@@ -71,7 +72,60 @@ impl Admin {
     /// # Errors
     /// `unknown_group`, the reason `not_a_queue`, `timeout`.
     pub async fn describe_queue(&self, queue: &str) -> Result<QueueDescription, Error> {
-        QueueDescription::new(self.ask_for_queue(queue, false).await?)
+        let request = v1::DescribeQueueRequest { queue: queue.to_owned(), definition_only: false };
+        match ask!(self, "describing the queue", Retry::Always, dead_jobs_client.describe(request)) {
+            Ok(details) => QueueDescription::with_details(details),
+            Err(error) if error.code() == ErrorCode::Unsupported => {
+                QueueDescription::new(self.ask_for_queue(queue, false).await?)
+            }
+            Err(error) => Err(error.of_read()),
+        }
+    }
+
+    /// A page of the offsets at which a queue's letters may wait. This is for dlog's own commands.
+    #[doc(hidden)]
+    pub async fn list_letters(
+        &self,
+        queue: &str,
+        from: Option<v1::JobRange>,
+    ) -> Result<v1::ListLettersResponse, Error> {
+        let request = message!(ListLettersRequest { queue: queue.to_owned(), from: from });
+        ask!(self, "listing the letters", Retry::Always, dead_jobs_client.list_letters(request)).map_err(Error::of_read)
+    }
+
+    /// Changes letters and their jobs. This is for dlog's own commands.
+    #[doc(hidden)]
+    pub async fn change_letters(
+        &self,
+        queue: &str,
+        change: v1::LetterChange,
+        ranges: &[v1::LetterRange],
+    ) -> Result<v1::ChangeLettersResponse, Error> {
+        let mut all = v1::ChangeLettersResponse::default();
+        for some in ranges.chunks(RANGES_AT_ONCE) {
+            let request = message!(ChangeLettersRequest {
+                queue: queue.to_owned(),
+                change: change.into(),
+                ranges: some.to_vec()
+            });
+            let answer = ask!(self, "changing the letters", Retry::Always, dead_jobs_client.change_letters(request))?;
+            all.changed += answer.changed;
+            all.claimed.extend(answer.claimed);
+        }
+        Ok(all)
+    }
+
+    /// One page of [`Admin::list_jobs`]. This is for dlog's own commands.
+    #[doc(hidden)]
+    pub async fn page_of_jobs(
+        &self,
+        queue: &str,
+        state: v1::JobState,
+        from: Option<v1::JobRange>,
+    ) -> Result<v1::ListJobsResponse, Error> {
+        let request = v1::ListJobsRequest { queue: queue.to_owned(), state: state.into(), from };
+        let page = ask!(self, "listing the jobs", Retry::Always, jobs_client.list_jobs(request));
+        page.map_err(|error| error.of_version("without lists of jobs").of_read())
     }
 
     /// A queue's topics and settings as they are stored. This is for dlog's own commands.
@@ -80,16 +134,14 @@ impl Admin {
         Ok(self.ask_for_queue(queue, true).await?.definition.unwrap_or_default())
     }
 
-    /// A queue's jobs in one state, in ranges of offsets. Dead ones are those that the queue keeps itself.
+    /// A queue's jobs in one state, in ranges of offsets. Dead ones are those without letters.
     ///
     /// # Errors
     /// As [`Admin::describe_queue`]; `unsupported` until the upgrade to version 0.6 is finished.
     pub async fn list_jobs(&self, queue: &str, state: v1::JobState) -> Result<v1::ListJobsResponse, Error> {
         let mut all = v1::ListJobsResponse::default();
         loop {
-            let request = v1::ListJobsRequest { queue: queue.to_owned(), state: state.into(), from: all.next.take() };
-            let page = ask!(self, "listing the jobs", Retry::Always, jobs_client.list_jobs(request));
-            let mut page = page.map_err(|error| error.of_version("without lists of jobs").of_read())?;
+            let mut page = self.page_of_jobs(queue, state, all.next.take()).await?;
             all.jobs.append(&mut page.jobs);
             all = v1::ListJobsResponse { jobs: all.jobs, hidden: all.hidden + page.hidden, ..page };
             if all.next.is_none() {

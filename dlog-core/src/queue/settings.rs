@@ -16,6 +16,8 @@ pub const MAX_LOCKED: &str = "share.partition.max.record.locks";
 pub const RETRY_DELAY: &str = "share.retry.delay.ms";
 /// The topic that gets copies of dead jobs; empty for none.
 pub const DEAD_LETTER: &str = "errors.deadletterqueue.topic.name";
+/// Whether the queue remembers the jobs that it has copied there. Kafka has no such setting.
+pub const REMEMBERS: &str = "errors.deadletterqueue.remember.enable";
 /// [`COMMITTED`] or [`UNCOMMITTED`].
 pub const ISOLATION: &str = "share.isolation.level";
 /// Where the queue begins in a topic that is added; see [`Begin`].
@@ -35,12 +37,13 @@ pub const UNCOMMITTED: &str = "read_uncommitted";
 pub const RETRY_DELAY_MAX: Duration = Duration::from_secs(3600);
 
 /// All settings with their defaults.
-pub const ALL: [(&str, &str); 12] = [
+pub const ALL: [(&str, &str); 13] = [
     (LOCK, "30000"),
     (DELIVERIES, "5"),
     (MAX_LOCKED, "2000"),
     (RETRY_DELAY, "0"),
     (DEAD_LETTER, ""),
+    (REMEMBERS, "true"),
     (ISOLATION, UNCOMMITTED),
     (FROM, "latest"),
     (RENEWS, "true"),
@@ -79,6 +82,8 @@ pub struct Settings {
     pub retry_delay: Duration,
     /// See [`DEAD_LETTER`].
     pub dead_letter: Option<TopicName>,
+    /// See [`REMEMBERS`].
+    pub remembers: bool,
     /// See [`ISOLATION`].
     pub is_committed: bool,
     /// See [`FROM`].
@@ -145,6 +150,7 @@ impl Settings {
                 [UNCOMMITTED, COMMITTED].contains(&text).then_some(text == COMMITTED)
             })?,
             from: texts.read(FROM, "a queue begins at earliest, latest, @MILLISECONDS or by_duration:PT1H", begin)?,
+            remembers: texts.switch(REMEMBERS)?,
             renews: texts.switch(RENEWS)?,
             session: texts.millis(SESSION, 1_000..=1_800_000, "a session lasts 1s to 30m")?,
             heartbeat: texts.millis(HEARTBEAT, 100..=600_000, "heartbeats are 100ms to 10m apart")?,

@@ -1,5 +1,6 @@
 //! Shows queues and their jobs as text and as JSON.
 
+use crate::jobs::Job;
 use crate::records::format::{RecordJson, RecordView};
 use crate::show::table;
 use crate::units::show_duration;
@@ -20,6 +21,13 @@ pub struct QueueJson<'a> {
     settings: SettingsJson<'a>,
     #[serde(flatten)]
     jobs: CountsJson,
+    /// The dead jobs that it remembers, and that were neither retried nor discarded; null before
+    /// feature level 8
+    dead_waiting: Option<u64>,
+    /// How often a job has died; null before feature level 8
+    died: Option<u64>,
+    /// For how long its oldest ready job has waited
+    oldest_ready_ms: Option<u64>,
     /// Whether so many jobs are unfinished that only retries are handed out
     full: bool,
     #[schema(inline)]
@@ -36,6 +44,9 @@ struct SettingsJson<'a> {
     #[schema(required)]
     dead_letter: Option<&'a str>,
     isolation: &'static str,
+    /// Whether it remembers the dead jobs that have letters
+    #[schema(required = false)]
+    remember_dead: bool,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -80,6 +91,64 @@ pub struct JobJson<'a> {
 }
 
 #[derive(Serialize, ToSchema)]
+#[schema(as = ListedJob)]
+pub struct ListedJobJson<'a> {
+    /// Empty if it was deleted
+    topic: &'a str,
+    partition: u32,
+    offset: u64,
+    deliveries: Option<u32>,
+    /// Until its lock or delay ends
+    left_ms: Option<u64>,
+    reason: Option<&'a str>,
+    died_ms: Option<i64>,
+    /// Its copy in a dead-letter topic
+    #[schema(inline)]
+    letter: Option<LetterJson<'a>>,
+    /// Only over HTTP, unless it is gone or the caller may not read it
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    record: Option<RecordJson<'a>>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct LetterJson<'a> {
+    topic: &'a str,
+    partition: u32,
+    offset: u64,
+}
+
+impl<'a> ListedJobJson<'a> {
+    pub fn new(Job { place, reason, died_ms, letter, record, value_bytes, .. }: &'a Job) -> Self {
+        let view = |record: &'a dlog_client::Record| RecordView {
+            topic: &place.topic,
+            partition: place.partition,
+            offset: place.first,
+            timestamp_ms: record.timestamp.0,
+            key: record.key.as_ref(),
+            value: record.value.as_ref(),
+            headers: &record.headers,
+            schemas: Default::default(),
+        };
+        ListedJobJson {
+            topic: &place.topic,
+            partition: place.partition,
+            offset: place.first,
+            deliveries: place.deliveries,
+            left_ms: place.left_ms,
+            reason: reason.as_deref(),
+            died_ms: *died_ms,
+            letter: letter.as_ref().map(|it| LetterJson {
+                topic: &it.topic,
+                partition: it.partition,
+                offset: it.first,
+            }),
+            record: record.as_ref().map(|record| RecordJson::new(&view(record), *value_bytes)),
+        }
+    }
+}
+
+#[derive(Serialize, ToSchema)]
 #[schema(as = Settlements)]
 pub struct ResultsJson<'a> {
     #[schema(inline)]
@@ -116,6 +185,7 @@ impl<'a> QueueJson<'a> {
             retry_delay_ms: queue.retry_delay.as_millis() as u64,
             dead_letter: queue.dead_letter.as_deref(),
             isolation: isolation(queue),
+            remember_dead: queue.remembers_dead,
         };
         QueueJson {
             queue: &queue.queue,
@@ -123,6 +193,9 @@ impl<'a> QueueJson<'a> {
             hidden_topics: queue.hidden_topics,
             settings,
             jobs: CountsJson::new(queue.jobs),
+            dead_waiting: queue.dead_waiting,
+            died: queue.died,
+            oldest_ready_ms: queue.oldest_ready.map(|age| age.as_millis() as u64),
             full: queue.is_full,
             partitions: queue.partitions.iter().map(partition).collect(),
         }
@@ -173,7 +246,11 @@ pub fn describe_text(queue: &QueueDescription) -> String {
         [ready].into_iter().chain([locked, delayed, dying, dead, lost].map(|count| count.to_string()))
     };
     let states = ["ready", "locked", "delayed", "dying", "dead", "lost"];
-    let sums = Vec::from_iter(counts(queue.jobs).zip(states).map(|(count, state)| format!("{count} {state}")));
+    let mut sums = Vec::from_iter(counts(queue.jobs).zip(states).map(|(count, state)| format!("{count} {state}")));
+    if let Some((waiting, died)) = queue.dead_waiting.zip(queue.died) {
+        sums[4] =
+            if died == waiting { format!("{waiting} dead") } else { format!("{waiting} dead ({died} died in all)") };
+    }
     let mut text = format!(
         "{}  {}\nlock {}, deliveries {}, max locked {}, retry delay {}, dead letter {}, isolation {}\n",
         escape(&queue.queue),
@@ -182,7 +259,8 @@ pub fn describe_text(queue: &QueueDescription) -> String {
         queue.deliveries,
         queue.max_locked,
         exactly(queue.retry_delay),
-        queue.dead_letter.as_deref().unwrap_or("none"),
+        queue.dead_letter.clone().unwrap_or("none".into())
+            + if queue.remembers_dead { "" } else { " (not remembered)" },
         isolation(queue),
     );
     let row = |one: &QueuePartition| {

@@ -5,7 +5,9 @@ use crate::committed_offsets::{self, is_mark};
 use crate::error::GroupError;
 use crate::group::{Caller, Group};
 use crate::machine::{Now, StateView};
-use crate::queue::{Answer, COORDINATOR_BYTES_MAX, COORDINATOR_DEAD_RANGES_MAX, Configure, Queue, Request, Turn};
+use crate::queue::{
+    Answer, COORDINATOR_BYTES_MAX, COORDINATOR_DEAD_RANGES_MAX, COORDINATOR_DEATHS_MAX, Configure, Queue, Request, Turn,
+};
 use crate::request::{CommittedOffset, Partition, PhaseName};
 use crate::state::{GroupValue, decode_offset, encode_offset, group_key, offset_key, offsets_prefix, partition_of};
 use dlog_core::TopicId;
@@ -57,6 +59,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         let may_keep_dead = self.may_keep_dead();
         let queue = self.queues.get_mut(request.queue()).ok_or(missing)?;
         queue.may_keep_dead = may_keep_dead;
+        (queue.stores_letters, queue.may_keep_deaths) = (self.allows_letters, self.deaths < COORDINATOR_DEATHS_MAX);
         let has_room = self.queue_bytes < COORDINATOR_BYTES_MAX;
         Ok(match request {
             Request::Configure(_) | Request::Define { .. } => Answer::Defined(queue.definition.clone()),
@@ -66,6 +69,10 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
             Request::Exchange(exchange) => Answer::Exchanged(queue.exchange(turn, exchange, has_room)),
             Request::Jobs { state, from, .. } => Answer::Jobs(queue.jobs(turn.now.monotonic, state, from)),
             Request::ChangeDead { change, spans, .. } => Answer::Changed(queue.change_dead(turn, change, &spans)),
+            Request::Letters { from, .. } => Answer::Letters(queue.list_letters(from)),
+            Request::ChangeLetters { change, ranges, .. } => {
+                Answer::ChangedLetters(queue.change_letters(turn, change, &ranges))
+            }
             Request::Buried { partition, id, result, .. } => {
                 queue.buried(turn, partition, id, result);
                 Answer::Done
@@ -153,6 +160,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         let turn = &mut turn(now, outcome);
         queue.define(turn, definition, &[]);
         let ids = BTreeSet::from_iter(partitions.iter().map(|(topic, _)| *topic));
+        queue.forget_letters_of(turn, |topic| ids.contains(&topic));
         queue.drop_topics(turn, |topic| ids.contains(&topic));
         Ok(())
     }
@@ -161,6 +169,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
     pub(super) fn drop_deleted_topics(&mut self, now: Now, exists: impl Fn(TopicId) -> bool, outcome: &mut Outcome<C>) {
         for queue in self.queues.values_mut() {
             queue.drop_topics(&mut turn(now, outcome), |topic| !exists(topic));
+            queue.expire_letter_topics(&mut turn(now, outcome), |topic| !exists(topic));
         }
     }
 
@@ -168,11 +177,13 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         let may_keep_dead = self.may_keep_dead();
         for queue in self.queues.values_mut() {
             queue.may_keep_dead = may_keep_dead;
+            (queue.stores_letters, queue.may_keep_deaths) = (self.allows_letters, self.deaths < COORDINATOR_DEATHS_MAX);
             queue.stores_lock_ends = self.allows_lock_ends;
             queue.finish(&mut turn(now, outcome), pause);
         }
         self.queue_bytes = self.queues.values().map(|queue| queue.bytes).sum();
-        self.dead_ranges = self.queues.values().map(|queue| queue.dead_ranges).sum();
+        self.dead_ranges = self.queues.values().map(Queue::dead_ranges).sum();
+        self.deaths = self.queues.values().map(Queue::deaths).sum();
     }
 
     fn may_keep_dead(&self) -> bool {
@@ -195,6 +206,7 @@ fn seek(
             None => turn.changes.push((offset_key(name, partition), Some(encode_offset(&position)))),
         }
     }
+    queue.forget_revived(turn);
     queue.define(turn, definition, &[]);
     Ok(Answer::Done)
 }

@@ -1,4 +1,4 @@
-//! [`Dead`]: the offsets of one partition's dead jobs, for a queue without a dead-letter topic.
+//! [`Dead`]: the offsets of one partition's dead jobs that have no letters.
 //!
 //! The driver may commit any prefix of a step's changes. Each prefix here has more dead jobs than the whole, never
 //! fewer, and its ranges may overlap.

@@ -196,7 +196,7 @@ pub struct Burial {
 }
 
 /// The result of a [`Burial`].
-#[derive(Clone, Copy, PartialEq, prost::Message)]
+#[derive(Clone, PartialEq, prost::Message)]
 pub struct Buried {
     /// Its jobs below this offset are done with.
     #[prost(uint64, tag = "1")]
@@ -207,4 +207,10 @@ pub struct Buried {
     /// Those below this offset had no records any more.
     #[prost(uint64, tag = "3")]
     pub log_start: u64,
+    /// Where the copies are. Nodes before version 0.7 don't say.
+    #[prost(message, optional, tag = "4")]
+    pub letters: Option<Span>,
+    /// The jobs of the copies, in their order.
+    #[prost(message, repeated, tag = "5")]
+    pub jobs: Vec<Span>,
 }

@@ -9,7 +9,7 @@ use super::dead::Dead;
 use super::exchange::{Lock, Offer, Settlement, Span, Verdict};
 use super::request::Progress;
 use super::runs::{Jobs, Runs};
-use super::stored::{Delay, Held, NextValue, State, next_key};
+use super::stored::{Death, Delay, Held, NextValue, State, next_key};
 use crate::message::{Fate, Message};
 use crate::request::{CommittedOffset, Partition};
 use crate::state::{encode_offset, offset_key};
@@ -98,7 +98,7 @@ impl Ledger {
         }
         self.save_marks(step);
         let revived = self.dead.remove(step, self.marks.next..u64::MAX);
-        self.marks.dead = self.marks.dead.saturating_sub(revived);
+        self.count_revived(revived);
         self.save_start(step, metadata);
     }
 
@@ -179,6 +179,8 @@ impl Ledger {
     }
 
     fn kill(&mut self, step: &mut Step<'_>, part: Range<u64>, deliveries: u32, reason: &str) {
+        let jobs = Span::new(self.runs.partition, part.clone());
+        step.deaths.push(Death { jobs, deliveries, reason: reason.to_owned(), at_ms: step.now.wall_ms });
         if step.settings.dead_letter.is_some() {
             let dying = Jobs { deliveries, state: State::Dying(reason.to_owned()), due: MonotonicTime::default() };
             return self.runs.replace(step, part, Some(dying));
@@ -290,6 +292,7 @@ impl Ledger {
             locked: self.runs.locked.jobs,
             dying: self.runs.dying.jobs,
             dead: self.marks.dead,
+            revived: self.marks.revived,
             kept: self.dead.jobs,
             first_kept: self.dead.within(0..u64::MAX).next().map(|range| range.start),
             dropped: self.marks.dropped,

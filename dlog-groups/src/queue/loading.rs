@@ -1,8 +1,12 @@
 //! [`Stored`]: the queues that earlier leaders have left. They come to life in the first step,
 //! since that knows the wall time and can complete what was half written.
 
+use super::exchange::Span;
 use super::ledger::Ledger;
-use super::stored::{self, DEAD, DeadValue, NEXTS, NextValue, RUNS, RunValue};
+use super::request::LetterRange;
+use super::stored::{
+    self, DEAD, DEATHS, DeadValue, Death, LETTERS, LettersValue, NEXTS, NextValue, RUNS, RunValue, TAILS, TailValue,
+};
 use super::{Queue, Turn};
 use crate::machine::StateView;
 use crate::request::Partition;
@@ -14,6 +18,8 @@ type StoredRuns = BTreeMap<Partition, (BTreeMap<u64, RunValue>, BTreeMap<u64, De
 
 pub(crate) struct Stored {
     queues: BTreeMap<String, (Queue, StoredRuns)>,
+    /// The ranges of letters of each queue, in their order.
+    letters: BTreeMap<String, Vec<LetterRange>>,
     /// The keys of queues that were half created or half deleted.
     orphans: Vec<Vec<u8>>,
 }
@@ -28,8 +34,9 @@ impl Stored {
             queues.insert(name, (queue, BTreeMap::new()));
         }
         for (key, value) in state.scan(NEXTS) {
-            let ((name, partition), marks) =
-                stored::next_of(&key).zip(NextValue::decode(value).ok()).ok_or("the state of a queue's partition")?;
+            let ((name, partition), marks) = stored::next_of(NEXTS, &key)
+                .zip(NextValue::decode(value).ok())
+                .ok_or("the state of a queue's partition")?;
             let Some((queue, _)) = queues.get_mut(name) else {
                 orphans.push(key.to_vec());
                 continue;
@@ -53,10 +60,39 @@ impl Stored {
                 None => orphans.push(key.to_vec()),
             }
         }
-        Ok((!queues.is_empty() || !orphans.is_empty()).then_some(Stored { queues, orphans }))
+        let mut stored = Stored { queues, letters: BTreeMap::new(), orphans };
+        stored.load_letters(state).ok_or("the dead letters of a queue")?;
+        Ok((!stored.queues.is_empty() || !stored.orphans.is_empty()).then_some(stored))
     }
 
-    pub(crate) fn resume(self, turn: &mut Turn<'_>) -> BTreeMap<String, Queue> {
+    fn load_letters(&mut self, state: &impl StateView) -> Option<()> {
+        for (key, value) in state.scan(LETTERS) {
+            let (name, partition, first) = stored::range_of(LETTERS, &key)?;
+            let LettersValue { length, jobs } = LettersValue::decode(value).ok()?;
+            let range = LetterRange { letters: Span::new(partition, first..first + length), jobs };
+            match self.queues.contains_key(name) {
+                true => self.letters.entry(name.to_owned()).or_default().push(range),
+                false => self.orphans.push(key.to_vec()),
+            }
+        }
+        for (key, value) in state.scan(TAILS) {
+            let (name, partition) = stored::next_of(TAILS, &key)?;
+            match self.queues.get_mut(name) {
+                Some((queue, _)) => _ = queue.letters.tails.insert(partition, TailValue::decode(value).ok()?),
+                None => self.orphans.push(key.to_vec()),
+            }
+        }
+        for (key, value) in state.scan(DEATHS) {
+            let (name, number) = stored::death_of(&key)?;
+            match self.queues.get_mut(name) {
+                Some((queue, _)) => _ = queue.deaths.0.insert(number, Death::decode(value).ok()?),
+                None => self.orphans.push(key.to_vec()),
+            }
+        }
+        Some(())
+    }
+
+    pub(crate) fn resume(mut self, turn: &mut Turn<'_>) -> BTreeMap<String, Queue> {
         turn.changes.extend(self.orphans.into_iter().map(|key| (key, None)));
         let mut queues = BTreeMap::new();
         for (name, (mut queue, runs)) in self.queues {
@@ -66,6 +102,8 @@ impl Stored {
                     ledger.load_dead(step, dead);
                 });
             }
+            queue.letters.load(turn.changes, self.letters.remove(&name).unwrap_or_default());
+            queue.forget_revived(turn);
             queue.has_restarted_locks = true;
             queue.touched.extend(queue.ledgers.keys());
             queues.insert(name, queue);

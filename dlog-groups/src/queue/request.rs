@@ -1,6 +1,7 @@
 //! The requests about queues, and their answers.
 
 use super::exchange::{Buried, Exchange, Exchanged, Setter, Span};
+use super::stored::Death;
 use crate::request::{CommittedOffset, Partition};
 use dlog_core::TopicId;
 use dlog_core::queue::Settings;
@@ -40,6 +41,17 @@ pub enum Request {
         change: DeadChange,
         spans: Vec<Span>,
     },
+    /// Answered with [`Answer::Letters`]: the ranges from a letter on, or the first page.
+    Letters {
+        queue: String,
+        from: Option<(Partition, u64)>,
+    },
+    /// Answered with [`Answer::ChangedLetters`]. It needs level 8.
+    ChangeLetters {
+        queue: String,
+        change: LetterChange,
+        ranges: Vec<LetterRange>,
+    },
     /// The result of a [`Burial`](super::exchange::Burial). It gets no answer itself.
     Buried {
         queue: String,
@@ -68,6 +80,8 @@ impl Request {
             | Request::Exchange(Exchange { queue, .. })
             | Request::Jobs { queue, .. }
             | Request::ChangeDead { queue, .. }
+            | Request::Letters { queue, .. }
+            | Request::ChangeLetters { queue, .. }
             | Request::Buried { queue, .. }
             | Request::Beat(Beat { queue, .. })
             | Request::Assign { queue, .. } => queue,
@@ -80,7 +94,7 @@ pub enum JobState {
     Locked,
     Delayed,
     Dying,
-    /// Only those that the queue keeps itself.
+    /// Only those without letters.
     Dead,
 }
 
@@ -91,6 +105,40 @@ pub enum DeadChange {
     Discard,
     /// Offsets before the start become dead jobs, as a backup has them.
     Restore,
+}
+
+/// Offsets of a dead-letter topic that may have waiting letters of a queue.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct LetterRange {
+    pub letters: Span,
+    /// If the queue remembers them: one job for each letter.
+    pub jobs: Option<Span>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LetterChange {
+    /// The remembered jobs are ready again, with all their deliveries.
+    Retry,
+    /// No letter waits there any more.
+    Settle,
+    /// The caller is about to send single letters back, and nobody else shall.
+    Claim,
+    Release,
+    /// The queue remembers these jobs, as a backup has them.
+    Restore,
+    /// The letters were deleted.
+    Expire,
+}
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct LetterPage {
+    pub ranges: Vec<LetterRange>,
+    /// Where the next page begins.
+    pub next: Option<Span>,
+    /// On the first page: from where on nothing is known of a partition. That is 0 in the others.
+    pub tails: BTreeMap<Partition, u64>,
+    /// On the first page: the newest first.
+    pub deaths: Vec<Death>,
 }
 
 /// Neighbouring jobs with the same history.
@@ -153,6 +201,8 @@ pub enum Answer {
     Jobs(JobPage),
     /// The number of jobs.
     Changed(u64),
+    Letters(LetterPage),
+    ChangedLetters(Vec<LetterRange>),
     /// To a [`Request::Beat`] of a member that stays: its topics.
     Subscribed {
         topics: BTreeSet<String>,
@@ -183,6 +233,10 @@ pub struct Status {
     pub partitions: BTreeMap<Partition, Progress>,
     /// Whether only retries are handed out.
     pub is_full: bool,
+    /// The dead jobs with letters that it remembers.
+    pub remembered: u64,
+    /// The first offset that may have a waiting letter, in the partitions that have ranges.
+    pub first_letters: Vec<(Partition, u64)>,
 }
 
 /// A queue's state in one partition.
@@ -198,7 +252,9 @@ pub struct Progress {
     pub locked: u64,
     pub dying: u64,
     pub dead: u64,
-    /// The dead jobs that can be retried in place, and the offset of the first.
+    /// The jobs that were dead, and that `dead` no longer counts.
+    pub revived: u64,
+    /// The dead jobs without letters that can be retried in place, and the offset of the first.
     pub kept: u64,
     pub first_kept: Option<u64>,
     /// The dead jobs that can't be retried, and when that last grew.

@@ -6,13 +6,16 @@
 //! | `next/`, and then as `position/` | [`NextValue`] |
 //! | `run/`, the same, and the run's first offset (u64 BE) | [`RunValue`] |
 //! | `dead/`, and then as `run/`; from level 7 on | [`DeadValue`] |
+//! | `letters/`, and then as `run/`, of a dead-letter topic; from level 8 on | [`LettersValue`] |
+//! | `tail/`, and then as `next/`, of a dead-letter topic; from level 8 on | [`TailValue`] |
+//! | `death/`, the name as in `position/`, and a number (u64 BE); from level 8 on | [`Death`] |
 //! | `preset/` and the name; from level 7 on | [`QueueValue`] without topics |
 
-use super::exchange::Setter;
+use super::exchange::{Setter, Span};
 use super::request::Definition;
 use crate::machine::StateView;
 use crate::request::Partition;
-use crate::state::{OFFSETS, offset_key, partition_of, split_name};
+use crate::state::{OFFSETS, offset_key, offsets_prefix, partition_of, split_name};
 use dlog_core::queue::Settings;
 use prost::Message as _;
 use std::collections::BTreeMap;
@@ -22,6 +25,9 @@ pub(super) const PRESETS: &[u8] = b"preset/";
 pub(super) const NEXTS: &[u8] = b"next/";
 pub(super) const RUNS: &[u8] = b"run/";
 pub(super) const DEAD: &[u8] = b"dead/";
+pub(super) const LETTERS: &[u8] = b"letters/";
+pub(super) const TAILS: &[u8] = b"tail/";
+pub(super) const DEATHS: &[u8] = b"death/";
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct QueueValue {
@@ -49,6 +55,39 @@ pub(super) struct NextValue {
     pub(super) dropped: u64,
     #[prost(int64, tag = "6")]
     pub(super) dropped_ms: i64,
+    /// The jobs that were taken out of `dead` again.
+    #[prost(uint64, tag = "7")]
+    pub(super) revived: u64,
+}
+
+#[derive(Clone, Copy, PartialEq, prost::Message)]
+pub(super) struct LettersValue {
+    #[prost(uint64, tag = "1")]
+    pub(super) length: u64,
+    #[prost(message, optional, tag = "2")]
+    pub(super) jobs: Option<Span>,
+}
+
+#[derive(Clone, Copy, PartialEq, prost::Message)]
+pub(super) struct TailValue {
+    #[prost(uint64, tag = "1")]
+    pub(super) first: u64,
+    /// Whether each letter that was finished has been remembered since `first` last moved.
+    #[prost(bool, tag = "2")]
+    pub(super) is_complete: bool,
+}
+
+/// Jobs that have died together.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Death {
+    #[prost(message, required, tag = "1")]
+    pub jobs: Span,
+    #[prost(uint32, tag = "2")]
+    pub deliveries: u32,
+    #[prost(string, tag = "3")]
+    pub reason: String,
+    #[prost(int64, tag = "4")]
+    pub at_ms: i64,
 }
 
 #[derive(Clone, Copy, PartialEq, prost::Message)]
@@ -119,13 +158,30 @@ pub(super) fn dead_key(queue: &str, partition: Partition, first: u64) -> Vec<u8>
     [DEAD, &run_key(queue, partition, first)[RUNS.len()..]].concat()
 }
 
-/// The queue and the partition in the key of a [`NextValue`].
-pub(super) fn next_of(key: &[u8]) -> Option<(&str, Partition)> {
-    let (queue, rest) = split_name(key.strip_prefix(NEXTS)?)?;
+pub(super) fn letters_key(queue: &str, partition: Partition, first: u64) -> Vec<u8> {
+    [LETTERS, &run_key(queue, partition, first)[RUNS.len()..]].concat()
+}
+
+pub(super) fn tail_key(queue: &str, partition: Partition) -> Vec<u8> {
+    [TAILS, &offset_key(queue, partition)[OFFSETS.len()..]].concat()
+}
+
+pub(super) fn death_key(queue: &str, number: u64) -> Vec<u8> {
+    [DEATHS, &offsets_prefix(queue)[OFFSETS.len()..], &number.to_be_bytes()].concat()
+}
+
+pub(super) fn death_of(key: &[u8]) -> Option<(&str, u64)> {
+    let (queue, number) = split_name(key.strip_prefix(DEATHS)?)?;
+    Some((queue, u64::from_be_bytes(number.try_into().ok()?)))
+}
+
+/// The queue and the partition in a key that begins with [`NEXTS`] or [`TAILS`].
+pub(super) fn next_of<'a>(prefix: &[u8], key: &'a [u8]) -> Option<(&'a str, Partition)> {
+    let (queue, rest) = split_name(key.strip_prefix(prefix)?)?;
     Some((queue, partition_of(rest)?))
 }
 
-/// The queue, the partition and the first offset in a key that begins with [`RUNS`] or [`DEAD`].
+/// The queue, the partition and the first offset in a key that begins with [`RUNS`], [`DEAD`] or [`LETTERS`].
 pub(super) fn range_of<'a>(prefix: &[u8], key: &'a [u8]) -> Option<(&'a str, Partition, u64)> {
     let (queue, rest) = split_name(key.strip_prefix(prefix)?)?;
     let (rest, first) = rest.split_last_chunk()?;

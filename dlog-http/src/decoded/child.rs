@@ -1,11 +1,11 @@
 //! The [`child`] process that decodes for a gateway, and how it is run.
 
-use crate::cursor::cut;
 use crate::page::wait_for;
 use crate::problem::Problem;
 use crate::{Gateway, child};
 use dlog_client::{Header, Record, TimestampMs};
 use dlog_core::limits::MIB;
+use dlog_format::records::cut;
 use dlog_format::records::envelope::{Field, HeaderJson};
 use dlog_format::records::format::{RecordJson, RecordView};
 use dlog_format::records::framing::{Part, UsedSchemas};

@@ -1,6 +1,10 @@
 //! The summary, parameters and responses of each call. The route table names these functions, and
 //! their names are the operation ids, which generated clients depend on.
 
+mod queues;
+
+pub use queues::*;
+
 use super::parameters::{
     choice, contains, dry_run, in_header, listing, no_values, number, partition_listing, query, required_text, string,
     switch, text, value_max,
@@ -10,7 +14,6 @@ use crate::cluster::{GROUP_ORDERS, MovesJson, NodeChangeJson};
 use crate::decoded::DecodedJson;
 use crate::input::{NewRecordJson, RECORDS_MAX};
 use crate::keys::{self, KeysJson};
-use crate::queues::{ChangeJson, JobsJson, ReceiptsJson};
 use crate::read::{COUNT_MAX, PageJson};
 use crate::recent::RecentJson;
 use crate::response::{BYTES, EVENTS, JSON, LINES};
@@ -28,7 +31,6 @@ use dlog_format::show::group::{GroupJson, GroupSummaryJson};
 use dlog_format::show::id::IdsJson;
 use dlog_format::show::kv::KeyWrittenJson;
 use dlog_format::show::node::NodeJson;
-use dlog_format::show::queue::{QueueJson, ResultsJson};
 use dlog_format::show::tier::TierJson;
 use dlog_format::show::topic::{OffsetsJson, PartitionJson, TopicJson, TopicSummaryJson};
 use utoipa::openapi::{
@@ -111,6 +113,19 @@ pub fn describe_group_by_query(call: Operation) -> Operation {
         .returns::<GroupJson>()
 }
 
+pub fn delete_group(call: Operation) -> Operation {
+    call.summary("Delete a group without members, or a queue without locks")
+        .response("204", ResponseBuilder::new().description("Success"))
+}
+
+pub fn delete_group_by_query(call: Operation) -> Operation {
+    delete_group(call).common([required_text("name", "The name of the group", "billing")])
+}
+
+pub fn list_users(call: Operation) -> Operation {
+    call.summary("Users and their grants").returns_list::<crate::users::UserJson>()
+}
+
 pub fn seek_group(call: Operation) -> Operation {
     call.summary("Move the committed offsets of a group without members")
         .common([dry_run()])
@@ -121,52 +136,6 @@ pub fn seek_group(call: Operation) -> Operation {
             number("partition", 0, None, "Only this partition"),
         ])
         .returns::<crate::seek::SeekJson>()
-}
-
-pub fn describe_queue(call: Operation) -> Operation {
-    call.summary("One work queue: settings, and its jobs by state").returns::<QueueJson>()
-}
-
-pub fn describe_queue_by_query(call: Operation) -> Operation {
-    call.summary("One work queue, also if its name has a slash or is . or ..")
-        .common([required_text("name", "The name of the queue", "thumbnails")])
-        .returns::<QueueJson>()
-}
-
-pub fn put_queue(call: Operation) -> Operation {
-    call.summary("Create a work queue, or add topics and change settings")
-        .accepts::<ChangeJson>()
-        .returns::<QueueJson>()
-}
-
-pub fn take_jobs(call: Operation) -> Operation {
-    call.summary("Lock jobs; it answers as soon as it has any")
-        .parameters([
-            number("count", 1, Some(dlog_core::queue::JOBS_MAX), "The most jobs; 1 by default"),
-            text("max_wait", "How long to wait if there is none, like 5s; at most 20s"),
-        ])
-        .returns::<JobsJson>()
-}
-
-fn settles(call: Operation, summary: &'static str) -> Operation {
-    call.summary(summary).accepts::<ReceiptsJson>().returns::<ResultsJson>()
-}
-
-pub fn accept_jobs(call: Operation) -> Operation {
-    settles(call, "Finish jobs, so that they never come again; after 504 it can be repeated")
-}
-
-pub fn release_jobs(call: Operation) -> Operation {
-    settles(call, "Unlock jobs, so that they come again")
-        .parameters([text("delay", "Instead of the queue's retry delay, like 10m; at most 7d")])
-}
-
-pub fn reject_jobs(call: Operation) -> Operation {
-    settles(call, "Declare jobs dead").parameters([text("reason", "For their dead letters; at most 256 bytes")])
-}
-
-pub fn renew_jobs(call: Operation) -> Operation {
-    settles(call, "Start the locks of jobs again")
 }
 
 pub fn list_all_partitions(call: Operation) -> Operation {

@@ -5,6 +5,7 @@ mod calls;
 mod configure;
 pub(super) mod dead_letters;
 mod jobs;
+mod letters;
 mod lines;
 mod presets;
 mod starts;

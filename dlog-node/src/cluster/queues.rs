@@ -5,9 +5,10 @@ use super::unread::{self, Place};
 use crate::base::clock::wall_clock;
 use crate::state::context::NodeContext;
 use crate::state::groups::{Groups, MeasuredQueue};
+use dlog_core::queue::progress_for;
 use dlog_core::{Offset, text};
 use dlog_groups::queue::exchange::{Exchange, Offer, Span};
-use dlog_groups::queue::{Answer, Definition, Progress, Request, Status};
+use dlog_groups::queue::{Answer, Definition, LetterChange, LetterRange, Progress, Request, Status};
 use dlog_groups::request::Partition;
 use dlog_protocol::v1::{
     DescribeQueueResponse, JobCounts, NodeTrouble, QueueDefinition, QueuePartition, UnreadRecords,
@@ -70,11 +71,20 @@ pub async fn survey(context: &Arc<NodeContext>, mut queues: Vec<(String, Status)
     let catalogue = context.catalogue();
     let find = async |queues: &[(String, Status)]| {
         let parts = queues.iter().flat_map(|(_, status)| parts(&catalogue, status));
-        unread::find(context, parts.map(|part| part.place).collect()).await
+        let letters =
+            queues.iter().flat_map(|(_, status)| &status.first_letters).filter_map(|it| place_of(&catalogue, *it));
+        unread::find(context, parts.map(|part| part.place).chain(letters).collect()).await
     };
     let mut found = find(&queues).await;
     let mut has_moved = false;
     for (queue, known) in &mut queues {
+        let ranges =
+            Vec::from_iter(known.first_letters.iter().filter_map(|it| deleted_letters(&catalogue, *it, &found)));
+        if !ranges.is_empty() {
+            ask(context, Request::ChangeLetters { queue: queue.clone(), change: LetterChange::Expire, ranges }).await;
+            *known = status(context, queue).await.unwrap_or_else(|| known.clone());
+            has_moved = true;
+        }
         // A queue that no worker asks would never learn of what retention has deleted.
         let offers = Vec::from_iter(parts(&catalogue, known).into_iter().filter_map(|part| overtaken(part, &found)));
         if !offers.is_empty() {
@@ -89,6 +99,29 @@ pub async fn survey(context: &Arc<NodeContext>, mut queues: Vec<(String, Status)
     queues.into_iter().map(|(queue, status)| describe(&queue, parts(&catalogue, &status), status, &found)).collect()
 }
 
+fn place_of(catalogue: &Catalogue, ((topic, index), offset): (Partition, u64)) -> Option<Place> {
+    Some((catalogue.partitions_of(topic).find(|info| info.index == index)?.log, Offset(offset)))
+}
+
+/// The deleted part of a dead-letter topic's partition, if a queue's first letter is in it.
+fn deleted_letters(
+    catalogue: &Catalogue,
+    first: (Partition, u64),
+    found: &BTreeMap<Place, UnreadRecords>,
+) -> Option<LetterRange> {
+    let log_start = match catalogue.was_topic_deleted(first.0.0) {
+        true => Offset::MAX.0,
+        false => found.get(&place_of(catalogue, first)?)?.log_start,
+    };
+    (log_start > first.1).then(|| LetterRange { letters: Span::new(first.0, 0..log_start), jobs: None })
+}
+
+/// Whether the queue only notes how far an older command has sent another one's letters back.
+fn is_bookkeeping(queue: &str, status: &Status) -> bool {
+    let is_unused = |it: &Progress| it.unfinished() + it.dead + it.revived == 0;
+    progress_for(queue).is_some() && status.partitions.values().all(is_unused)
+}
+
 /// An offer that tells a queue of a log start that has passed its own, or a dead job.
 fn overtaken(part: Part, found: &BTreeMap<Place, UnreadRecords>) -> Option<Offer> {
     let first = part.progress.start.min(part.progress.first_kept.unwrap_or(u64::MAX));
@@ -98,11 +131,12 @@ fn overtaken(part: Part, found: &BTreeMap<Place, UnreadRecords>) -> Option<Offer
 }
 
 fn describe(queue: &str, parts: Vec<Part>, status: Status, found: &BTreeMap<Place, UnreadRecords>) -> MeasuredQueue {
-    let mut measured = MeasuredQueue::default();
+    let mut measured = MeasuredQueue { kept: status.remembered, ..MeasuredQueue::default() };
     let mut sum = JobCounts { ready: Some(0), ..JobCounts::default() };
     let mut partitions = Vec::new();
     for Part { name, partition, progress, place } in parts {
         measured.kept += progress.kept;
+        measured.died += progress.dead + progress.revived;
         measured.dropped += progress.dropped;
         measured.dropped_ms = measured.dropped_ms.max(progress.dropped_ms);
         let since_ms = ready_since_ms(&progress, found.get(&place));
@@ -132,7 +166,8 @@ fn describe(queue: &str, parts: Vec<Part>, status: Status, found: &BTreeMap<Plac
 pub async fn measure(context: &Arc<NodeContext>) {
     let mut queues = Vec::new();
     for listed in Groups::list_here(context, None).await.into_values().flatten().filter(|listed| listed.is_queue) {
-        queues.extend(status(context, &listed.group).await.map(|status| (listed.group, status)));
+        let status = status(context, &listed.group).await.filter(|status| !is_bookkeeping(&listed.group, status));
+        queues.extend(status.map(|status| (listed.group, status)));
     }
     let described = if queues.is_empty() { Vec::new() } else { survey(context, queues).await };
     *context.groups.described_queues.lock().expect("no holder panics") = Arc::new(described);
@@ -193,15 +228,15 @@ fn dropped(queue: &str, measured: &MeasuredQueue) -> Option<Warning> {
         return None;
     }
     let detail = format!(
-        "{} dead jobs can't be retried: their records were deleted, it had no room for them, or the upgrade to 0.6 wasn't finished",
+        "{} dead jobs can't be retried: their records and any letters were deleted, it had no room for them, or the upgrade to 0.6 wasn't finished",
         measured.dropped
     );
-    let alter = text::command("dlog queue alter", &[queue], "--dead-letter TOPIC");
-    Some((
-        "queue_dropped_jobs",
-        detail,
-        format!("{alter} copies all later ones; this warning ends a day after the last"),
-    ))
+    let settings = &measured.described.definition.as_ref()?.settings;
+    let cure = match settings.get(dlog_core::queue::settings::DEAD_LETTER).filter(|topic| !topic.is_empty()) {
+        Some(topic) => format!("retry dead jobs sooner, or increase the retention of topic {topic}"),
+        None => format!("{} copies all later ones", text::command("dlog queue alter", &[queue], "--dead-letter TOPIC")),
+    };
+    Some(("queue_dropped_jobs", detail, format!("{cure}; this warning ends a day after the last")))
 }
 
 fn dead(queue: &str, measured: &MeasuredQueue) -> Option<Warning> {

@@ -8,6 +8,7 @@ use dlog_core::{LogIndex, NodeId, limits};
 use dlog_protocol::services;
 use dlog_protocol::status::from_status;
 use dlog_protocol::tls::{self, TlsClient};
+use dlog_protocol::v1::dead_jobs_client::DeadJobsClient;
 use dlog_protocol::v1::groups_client::GroupsClient;
 use dlog_protocol::v1::jobs_client::JobsClient;
 use dlog_protocol::v1::members_client::MembersClient;
@@ -125,6 +126,11 @@ impl PeerPool {
     /// `unavailable` if its address is unknown.
     pub fn jobs(&self, node: NodeId) -> Result<JobsClient<Channel>, ErrorDetail> {
         self.channel(node).map(services::jobs_client)
+    }
+
+    /// The calls about letters that another node forwards to `node`.
+    pub fn dead_jobs(&self, node: NodeId) -> Result<DeadJobsClient<Channel>, ErrorDetail> {
+        self.channel(node).map(services::dead_jobs_client)
     }
 
     /// The calls that takes and dead letters make at `node`.

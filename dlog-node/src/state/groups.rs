@@ -59,8 +59,10 @@ pub struct TopicLag {
 #[derive(Clone, Debug, Default)]
 pub struct MeasuredQueue {
     pub described: DescribeQueueResponse,
-    /// The dead jobs that can be retried in place.
+    /// The dead jobs that it remembers, with and without letters.
     pub kept: u64,
+    /// How often a job has died.
+    pub died: u64,
     /// The dead jobs that can't be retried, and when that last grew.
     pub dropped: u64,
     pub dropped_ms: i64,

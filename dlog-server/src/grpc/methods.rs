@@ -44,6 +44,7 @@ pub(crate) fn entry(path: &str) -> Option<Entry> {
         ("dlog.v1.Copies", "Copy" | "NoteCopies" | "DescribeCopies") => Entry::Login,
         ("dlog.v1.Queues", "Configure" | "Describe" | "Take" | "Settle" | "ListLocal") => Entry::Login,
         ("dlog.v1.Jobs", "ListJobs" | "ChangeDeadJobs" | "Preset") => Entry::Login,
+        ("dlog.v1.DeadJobs", "Describe" | "ListLetters" | "ChangeLetters") => Entry::Login,
         ("dlog.v1.Ids", "Next") => Entry::KnownLogin,
         ("dlog.v1.Security", "WhoAmI") => Entry::Login,
         ("dlog.v1.Security", "DescribeAccess" | "Audit") => Entry::Role(Permission::ADMIN),
@@ -81,7 +82,7 @@ pub fn service_of(path: &str) -> &str {
 }
 
 /// The names under which the services report their health.
-pub const SERVICES: [&str; 14] = [
+pub const SERVICES: [&str; 15] = [
     v1::log_server::SERVICE_NAME,
     v1::admin_server::SERVICE_NAME,
     v1::cluster_server::SERVICE_NAME,
@@ -95,6 +96,7 @@ pub const SERVICES: [&str; 14] = [
     v1::replicas_server::SERVICE_NAME,
     v1::queues_server::SERVICE_NAME,
     v1::jobs_server::SERVICE_NAME,
+    v1::dead_jobs_server::SERVICE_NAME,
     v1::security_server::SERVICE_NAME,
 ];
 
@@ -119,6 +121,7 @@ mod tests {
             "Replicas",
             "Queues",
             "Jobs",
+            "DeadJobs",
             "Security",
         ];
         assert_eq!(SERVICES.map(String::from), names.map(|name| format!("dlog.v1.{name}")));

@@ -141,6 +141,11 @@ fn of_queues() -> Vec<(&'static str, Vec<Right>, Vec<u8>)> {
         row!("Queues/Take", reads, TakeRequest { queue: "q", topics: a(), count: 1u32 }),
         row!("Queues/Settle", [group(Read)], SettleRequest { queue: "q" }),
         row!("Queues/ListLocal", []),
+        row!("DeadJobs/Describe", [group(Describe)], DescribeQueueRequest { queue: "q" }),
+        // These have the same encoding as the messages that can't be built here.
+        row!("DeadJobs/ListLetters", [group(Describe)], ListJobsRequest { queue: "q" }),
+        row!("DeadJobs/ChangeLetters", [group(Read)], ChangeDeadJobsRequest { queue: "q", change: v1::LetterChange::Retry }),
+        row!("DeadJobs/ChangeLetters", [group(AlterConfigs)], ChangeDeadJobsRequest { queue: "q", change: v1::LetterChange::Discard }),
         row!("Jobs/ListJobs", [group(Describe)], ListJobsRequest { queue: "q", state: v1::JobState::Dead }),
         row!("Jobs/ChangeDeadJobs", [group(Read)], ChangeDeadJobsRequest { queue: "q", change: v1::DeadJobsChange::Retry }),
         row!("Jobs/ChangeDeadJobs", [group(AlterConfigs)], ChangeDeadJobsRequest { queue: "q", change: v1::DeadJobsChange::Discard }),

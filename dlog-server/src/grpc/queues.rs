@@ -1,9 +1,11 @@
-//! The services `Queues`, `Jobs` and `QueuePeer`.
+//! The services `Queues`, `Jobs`, `DeadJobs` and `QueuePeer`.
 
 use super::callers::caller;
 use super::status::respond;
 use dlog_core::error::ErrorDetail;
 use dlog_node::api::queues::QueueApi;
+use dlog_protocol::dead_letter::BASE_OFFSET_HEADER;
+use dlog_protocol::v1::dead_jobs_server::DeadJobs;
 use dlog_protocol::v1::jobs_server::Jobs;
 use dlog_protocol::v1::queue_peer_server::QueuePeer;
 use dlog_protocol::v1::queues_server::Queues;
@@ -75,6 +77,21 @@ impl Jobs for QueuesService {
 }
 
 #[tonic::async_trait]
+impl DeadJobs for QueuesService {
+    async fn describe(&self, request: Request<v1::DescribeQueueRequest>) -> Answer<v1::QueueDetails> {
+        respond(self.0.context(), self.0.describe_details(&caller(&request), request.into_inner()).await)
+    }
+
+    async fn list_letters(&self, request: Request<v1::ListLettersRequest>) -> Answer<v1::ListLettersResponse> {
+        respond(self.0.context(), self.0.list_letters(&caller(&request), request.into_inner()).await)
+    }
+
+    async fn change_letters(&self, request: Request<v1::ChangeLettersRequest>) -> Answer<v1::ChangeLettersResponse> {
+        respond(self.0.context(), self.0.change_letters(&caller(&request), request.into_inner()).await)
+    }
+}
+
+#[tonic::async_trait]
 impl QueuePeer for QueuesService {
     async fn exchange(&self, request: Request<v1::QueueMessage>) -> Answer<v1::QueueMessage> {
         self.for_peer(request, async |message| self.0.answer_exchange(&message).await).await
@@ -85,8 +102,10 @@ impl QueuePeer for QueuesService {
     }
 
     async fn append(&self, request: Request<v1::AppendLettersRequest>) -> Answer<v1::AppendLettersResponse> {
-        self.for_peer(request, async |letters| self.0.append(letters).await.map(|()| v1::AppendLettersResponse {}))
-            .await
+        let first = self.for_peer(request, async |letters| self.0.append(letters).await).await?.into_inner();
+        let mut response = Response::new(v1::AppendLettersResponse {});
+        response.metadata_mut().insert(BASE_OFFSET_HEADER, first.0.into());
+        Ok(response)
     }
 
     async fn locate(&self, request: Request<v1::LocateRequest>) -> Answer<v1::LocateResponse> {

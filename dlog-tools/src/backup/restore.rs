@@ -6,6 +6,7 @@ mod committed_offsets;
 mod comparing;
 mod filling;
 mod keeping;
+mod letters;
 mod packing;
 mod plan;
 mod queues;

@@ -1,9 +1,10 @@
 //! Starts the commands of `dlog queue work`, stops them, and reaps them and their orphans.
 
+use super::descendants::Descendants;
 use dlog_client::Record;
 use dlog_client::queue::Job;
 use rustix::fs::{MemfdFlags, memfd_create};
-use rustix::process::{self, Pid, Signal, WaitOptions, kill_process_group, test_kill_process_group};
+use rustix::process::{self, Pid, Signal, WaitOptions, test_kill_process_group};
 use std::collections::{BTreeMap, HashMap};
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
@@ -70,10 +71,7 @@ impl Commands {
         }
         command
             .args(&words[1..])
-            .env("DLOG_JOB_TOPIC", &job.topic)
-            .env("DLOG_JOB_PARTITION", job.partition.to_string())
-            .env("DLOG_JOB_OFFSET", job.offset.to_string())
-            .env("DLOG_JOB_DELIVERY", job.delivery.to_string())
+            .envs(identity(job))
             .envs(variables(&job.record))
             .stdin(input)
             // A terminal sends Ctrl-C to a whole process group, and the command shall finish its job.
@@ -83,6 +81,16 @@ impl Commands {
         waiting.insert(group, exit);
         Ok(Running { group, exited })
     }
+}
+
+/// The variables that tell a delivery from all others.
+fn identity(job: &Job) -> [(&'static str, String); 4] {
+    [
+        ("DLOG_JOB_TOPIC", job.topic.clone()),
+        ("DLOG_JOB_PARTITION", job.partition.to_string()),
+        ("DLOG_JOB_OFFSET", job.offset.to_string()),
+        ("DLOG_JOB_DELIVERY", job.delivery.to_string()),
+    ]
 }
 
 /// The variables for a record's key and headers.
@@ -107,7 +115,7 @@ fn variables(record: &Record) -> BTreeMap<String, OsString> {
 }
 
 impl Running {
-    /// Waits for the command's end. One that is stopped has ended only once its whole process group has.
+    /// Waits for the command's end. One that is stopped has ended only once all its processes have.
     pub async fn wait(
         mut self,
         job: &Job,
@@ -122,21 +130,22 @@ impl Running {
             () = until(|| job.is_lost()) => Stop::LockLost,
         };
         let group = self.group;
-        let _ = kill_process_group(group, Signal::TERM);
+        let mut all = Descendants::new(group, identity(job).map(|(name, value)| format!("{name}={value}")).into());
+        all.signal(Signal::TERM);
         let has_ended = tokio::select! {
             biased;
-            () = until(|| test_kill_process_group(group).is_err()) => true,
+            () = until(|| !all.are_left() && test_kill_process_group(group).is_err()) => true,
             () = sleep(KILL_AFTER) => false,
             Ok(()) = ending.changed() => false,
         };
         if !has_ended {
-            let _ = kill_process_group(group, Signal::KILL);
+            all.signal(Signal::KILL);
         }
         (self.exited.await.ok(), Some(stop))
     }
 }
 
-async fn until(holds: impl Fn() -> bool) {
+async fn until(mut holds: impl FnMut() -> bool) {
     while !holds() {
         sleep(POLL_EVERY).await;
     }

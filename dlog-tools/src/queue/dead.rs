@@ -1,18 +1,20 @@
 //! `dlog queue jobs`, `retry` and `discard`: single jobs, and dead ones above all.
 
-use super::letters::{Letters, Resent};
 use crate::confirm;
 use anyhow::Context;
-use dlog_client::v1::{DeadJobsChange, JobRange, JobState, ListJobsResponse};
-use dlog_client::{Client, Error, ErrorCode};
+use dlog_client::v1::JobState;
 use dlog_core::text::{command, escape};
 use dlog_format::cli::args::Confirm;
 use dlog_format::cli::{ClientArgs, Output, runtime};
 use dlog_format::exit::Exit;
+use dlog_format::jobs::{Change, Job, Jobs, Known, Report};
+use dlog_format::show::queue::ListedJobJson;
 use dlog_format::show::table;
 use dlog_format::{out, units};
-use serde_json::json;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+
+const JOBS_AT_ONCE: usize = 10_000;
 
 #[derive(clap::ValueEnum, Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
@@ -46,148 +48,141 @@ pub struct DeadArgs {
     #[arg(value_name = "QUEUE", value_parser = super::name)]
     queue: String,
     /// All of its dead jobs
-    #[arg(long, required = true)]
+    #[arg(long, required_unless_present = "jobs")]
     dead: bool,
+    /// Only this dead job; can be repeated
+    #[arg(long = "job", value_name = "TOPIC:PARTITION:OFFSET", value_parser = dlog_format::jobs::place)]
+    jobs: Vec<(String, u32, u64)>,
+    /// Only say what would be done
+    #[arg(long)]
+    dry_run: bool,
     #[command(flatten)]
     client: ClientArgs,
-}
-
-/// The dead jobs that a queue keeps itself, and its dead-letter topic. A queue whose settings have changed has both.
-async fn find_dead(client: &Client, queue: &str) -> Result<(ListJobsResponse, Option<String>), Error> {
-    let topic = client.admin().describe_queue(queue).await?.dead_letter;
-    match client.admin().list_jobs(queue, JobState::Dead).await {
-        Err(error) if error.code() == ErrorCode::Unsupported && topic.is_some() => Ok((Default::default(), topic)),
-        kept => Ok((kept?, topic)),
-    }
-}
-
-/// The exit code of a command that had these jobs to work on.
-fn exit_with(listed: &ListJobsResponse) -> Exit {
-    if listed.hidden == 0 {
-        return Exit::Done;
-    }
-    out::note(format!("{} jobs are left out, since this login may not see their topics", listed.hidden));
-    Exit::Failed
+    #[command(flatten)]
+    output: Output,
 }
 
 pub async fn list(args: JobsArgs) -> anyhow::Result<Exit> {
     let (client, queue) = (args.client.connect().await?, args.queue.as_str());
     let cannot = || format!("can't list the jobs of queue {}", escape(queue));
-    let unfinished = async |state| Ok((client.admin().list_jobs(queue, state).await?, None));
-    let found = match args.state {
-        State::Dead => find_dead(&client, queue).await,
-        State::Delayed => unfinished(JobState::Delayed).await,
-        State::Locked => unfinished(JobState::Locked).await,
-        State::Dying => unfinished(JobState::Dying).await,
+    let state = match args.state {
+        State::Dead => JobState::Dead,
+        State::Delayed => JobState::Delayed,
+        State::Locked => JobState::Locked,
+        State::Dying => JobState::Dying,
     };
-    let (listed, dead_letter) = found.with_context(cannot)?;
-    let mut rows = Vec::new();
-    let mut show = |jobs: &JobRange, reason: Option<&str>| {
+    let known = Known::find(&client.admin(), queue, state, u64::MAX).await.with_context(cannot)?;
+    let (hidden, mut jobs, mut rows) = (known.hidden, Jobs::new(&client, known), Vec::new());
+    while let Some(page) = Some(jobs.page(JOBS_AT_ONCE, None).await.with_context(cannot)?).filter(|it| !it.is_empty()) {
         if args.output.is_json() {
-            return print_json(jobs, reason);
-        }
-        rows.push(row(jobs, reason));
-        Ok(())
-    };
-    listed.jobs.iter().try_for_each(|jobs| show(jobs, None))?;
-    if let Some(topic) = &dead_letter {
-        let mut letters = Letters::open(&client, queue, topic).await.with_context(cannot)?;
-        while let Some((_, origin)) = letters.next().await.with_context(cannot)? {
-            let Some(origin) = origin else { continue };
-            let (first, end, deliveries) = (origin.offset, origin.offset.saturating_add(1), Some(origin.deliveries));
-            let jobs = JobRange {
-                topic: origin.topic,
-                partition: origin.partition,
-                first,
-                end,
-                deliveries,
-                ..Default::default()
-            };
-            show(&jobs, Some(&origin.message))?;
+            page.iter().try_for_each(|job| out::json(&ListedJobJson::new(job)))?;
+        } else {
+            page.into_iter().for_each(|job| add_row(&mut rows, job));
         }
     }
     if !args.output.is_json() {
-        table::print(&["TOPIC", "PARTITION", "OFFSETS", "DELIVERIES", "LEFT", "REASON"], &rows)?;
+        let headings = ["TOPIC", "PARTITION", "OFFSETS", "DELIVERIES", "LEFT", "DIED", "REASON"];
+        table::print(&headings, &Vec::from_iter(rows.iter().map(cells)))?;
     }
-    Ok(exit_with(&listed))
+    if hidden > 0 {
+        out::note(format!("{hidden} jobs are left out, since this login may not see their topics"));
+    }
+    if jobs.has_forbidden_letters {
+        out::note("jobs may be missing, since this login may not read the dead-letter topic");
+    }
+    Ok(if hidden > 0 || jobs.has_forbidden_letters { Exit::Failed } else { Exit::Done })
 }
 
-/// A line for each job.
-fn print_json(jobs: &JobRange, reason: Option<&str>) -> anyhow::Result<()> {
-    let JobRange { topic, partition, deliveries, left_ms, .. } = jobs;
-    (jobs.first..jobs.end).try_for_each(|offset| {
-        out::json(&json!({
-            "topic": topic, "partition": partition, "offset": offset, "deliveries": deliveries, "left_ms": left_ms,
-            "reason": reason,
-        }))
-    })
+/// Neighbours with the same history share a row.
+fn add_row(rows: &mut Vec<Job>, job: Job) {
+    let history = |Job { place, reason, died_ms, .. }: &Job| {
+        (place.topic.clone(), place.partition, place.deliveries, place.left_ms, reason.clone(), *died_ms)
+    };
+    match rows.last_mut() {
+        Some(last) if last.place.end == job.place.first && history(last) == history(&job) => {
+            last.place.end = job.place.end
+        }
+        _ => rows.push(job),
+    }
 }
 
-fn row(jobs: &JobRange, reason: Option<&str>) -> Vec<String> {
-    let offsets =
-        if jobs.first + 1 == jobs.end { jobs.first.to_string() } else { format!("{}-{}", jobs.first, jobs.end - 1) };
-    let left = jobs.left_ms.map(|ms| units::show_duration(Duration::from_millis(ms)));
-    let others = [jobs.deliveries.map(|count| count.to_string()), left, reason.map(|it| escape(it).into_owned())];
-    let others = others.map(|cell| cell.unwrap_or_else(|| "-".to_owned()));
-    [escape(&jobs.topic).into_owned(), jobs.partition.to_string(), offsets].into_iter().chain(others).collect()
+fn cells(Job { place, reason, died_ms, .. }: &Job) -> Vec<String> {
+    let (first, last) = (place.first, place.end - 1);
+    let offsets = if first == last { first.to_string() } else { format!("{first}-{last}") };
+    let others = [
+        place.deliveries.map(|count| count.to_string()),
+        place.left_ms.map(|ms| units::show_duration(Duration::from_millis(ms))),
+        died_ms.map(units::show_time),
+        reason.as_deref().map(|it| escape(it).into_owned()),
+    ];
+    let topic = if place.topic.is_empty() { "(deleted)".into() } else { escape(&place.topic).into_owned() };
+    [topic, place.partition.to_string(), offsets].into_iter().chain(others.map(|it| it.unwrap_or("-".into()))).collect()
 }
 
 pub fn retry(args: &DeadArgs, overwrites: bool) -> anyhow::Result<Exit> {
-    let (queue, shown) = (args.queue.as_str(), escape(&args.queue));
-    runtime::run(async {
-        let cannot = || format!("can't retry the dead jobs of queue {shown}");
-        let in_place = async {
-            let client = args.client.connect().await?;
-            let (kept, dead_letter) = find_dead(&client, queue).await.with_context(cannot)?;
-            let retried = client.admin().change_dead_jobs(queue, DeadJobsChange::Retry, &kept.jobs).await;
-            anyhow::Ok((retried.with_context(cannot)?, client, kept, dead_letter))
-        };
-        let interrupted = || {
-            out::note("interrupted; the same command retries the others");
-            Ok(Exit::Interrupted)
-        };
-        let mut interrupts = runtime::Interrupts::listen()?;
-        let (retried, client, kept, dead_letter) = tokio::select! {
-            done = in_place => done?,
-            () = interrupts.next() => return interrupted(),
-        };
-        let mut resent = Resent::default();
-        let result = match &dead_letter {
-            Some(topic) => {
-                let letters = Letters::open(&client, queue, topic).await.with_context(cannot)?;
-                letters.resend(overwrites, interrupts, &mut resent).await
-            }
-            None => Ok(()),
-        };
-        out::note(format!("retried {} dead jobs of queue {shown}", retried + resent.sent));
-        result.with_context(cannot)?;
-        if resent.is_interrupted {
-            return interrupted();
-        }
-        Ok(if resent.empty > 0 { Exit::Failed } else { exit_with(&kept) })
-    })
+    runtime::run(change(args, false, overwrites, false))
 }
 
 pub fn discard(args: &DeadArgs, confirmed: Confirm) -> anyhow::Result<Exit> {
-    let (queue, shown) = (args.queue.as_str(), escape(&args.queue));
-    if !confirmed.yes {
-        confirm::check_terminal("queue discard", &command("dlog queue discard", &[queue], "--dead --yes"))?;
+    let asks = !confirmed.yes && !args.dry_run;
+    if asks {
+        let jobs = args.jobs.iter().map(|(topic, partition, offset)| format!("--job {topic}:{partition}:{offset} "));
+        let flags = if args.jobs.is_empty() { "--dead ".to_owned() } else { jobs.collect() };
+        confirm::check_terminal("queue discard", &command("dlog queue discard", &[&args.queue], &(flags + "--yes")))?;
     }
-    runtime::run_change("`dlog queue jobs QUEUE --state dead`", async {
-        let cannot = || format!("can't discard the dead jobs of queue {shown}");
-        let client = args.client.connect().await?;
-        let (kept, dead_letter) = find_dead(&client, queue).await.with_context(cannot)?;
-        let count: u64 = kept.jobs.iter().map(|jobs| jobs.end - jobs.first).sum();
-        if !confirmed.yes && count > 0 {
-            confirm::agreed(&format!("Give up {count} dead jobs of queue {shown}?")).await?;
+    runtime::run(change(args, true, false, asks))
+}
+
+async fn change(args: &DeadArgs, discards: bool, overwrites: bool, asks: bool) -> anyhow::Result<Exit> {
+    let (queue, shown, is_stopped) = (args.queue.as_str(), escape(&args.queue), AtomicBool::new(false));
+    let cannot = || format!("can't {} the dead jobs of queue {shown}", if discards { "discard" } else { "retry" });
+    let client = &args.client.connect().await?;
+    let (jobs, stopped) = (Some(&args.jobs[..]).filter(|jobs| !jobs.is_empty()), || is_stopped.load(Ordering::Relaxed));
+    let change = Change { client, queue, jobs, discards, is_dry_run: args.dry_run, overwrites, is_stopped: &stopped };
+    if asks {
+        let mut plan = Report::default();
+        Change { is_dry_run: true, ..change }.run(&mut plan).await.with_context(cannot)?;
+        if plan.count() > 0 {
+            confirm::agreed(&format!("Give up {} dead jobs of queue {shown}?", plan.count())).await?;
         }
-        let discarded = client.admin().change_dead_jobs(queue, DeadJobsChange::Discard, &kept.jobs).await;
-        out::note(format!("discarded {} dead jobs of queue {shown}", discarded.with_context(cannot)?));
-        if let Some(topic) = dead_letter {
-            out::note(format!(
-                "its dead letters stay in topic {topic}; `dlog topic trim` deletes them, and those of other queues"
-            ));
-        }
-        Ok(exit_with(&kept))
-    })
+    }
+    let (mut interrupts, mut report) = (runtime::Interrupts::listen()?, Report::default());
+    // The first signal lets the letters that are on their way be settled.
+    let second_signal = async {
+        interrupts.next().await;
+        is_stopped.store(true, Ordering::Relaxed);
+        interrupts.next().await;
+    };
+    let result = tokio::select! {
+        result = change.run(&mut report) => result,
+        () = second_signal => Ok(()),
+    };
+    if result.is_ok() || report.count() > 0 {
+        print_report(args, &report, discards)?;
+    }
+    result.with_context(cannot)?;
+    if stopped() {
+        out::note("interrupted; the same command does the rest");
+        return Ok(Exit::Interrupted);
+    }
+    Ok(if report.problems.is_empty() { Exit::Done } else { Exit::Failed })
+}
+
+fn print_report(args: &DeadArgs, report: &Report, discards: bool) -> anyhow::Result<()> {
+    let verb = match (discards, args.dry_run) {
+        (true, true) => "would discard",
+        (true, false) => "discarded",
+        (false, true) => "would retry",
+        (false, false) => "retried",
+    };
+    out::note(format!("{verb} {} dead jobs of queue {}", report.count(), escape(&args.queue)));
+    if report.from_letters > 0 {
+        out::note(format!("{} of them go from their letters to their topics, as new records", report.from_letters));
+    }
+    if !report.other_readers.is_empty() {
+        let names = Vec::from_iter(report.other_readers.iter().map(|name| escape(name))).join(", ");
+        out::note(format!("warning: these read the same topics, and get those records again: {names}"));
+    }
+    report.problems.iter().for_each(|problem| out::note(escape(problem)));
+    if args.output.is_json() { out::json(report) } else { Ok(()) }
 }

@@ -116,7 +116,7 @@ pub async fn work(args: WorkArgs) -> anyhow::Result<Exit> {
     out::note(format!("{accepted} accepted, {released} released, {rejected} rejected{others}"));
     if rejected + used_up + taker.unverified() > 0 {
         let retry = command("dlog queue retry", &[&args.taker.queue], "--dead");
-        out::note(format!("`{retry}` gives dead jobs fresh deliveries"));
+        out::note(format!("`{retry}` redelivers the dead jobs"));
     }
     Ok(match ended? {
         Exit::Done if unsettled > 0 => Exit::OutcomeUnknown,

@@ -109,6 +109,7 @@ async fn alter_one(
         };
         let after = after.with_context(cannot)?;
         out::note(deletion.warning(name));
+        queue_losses::Queues::find(client).await.of_retention(name).into_iter().for_each(out::note);
         // Scripts that were written for earlier versions have no --yes.
         if !dry_run && !args.yes && confirm::has_terminal() {
             confirm::agreed(&format!("Set {}?", changes(&before.config, &after).join(", "))).await?;

@@ -1,8 +1,7 @@
 //! Finds how far all queues and groups have finished a topic. Whatever is unknown is an error.
 
 use crate::backup::create::sees_all;
-use crate::queue::progress_of;
-use crate::queue_losses::{Queues, dead_jobs};
+use crate::queue_losses::{Queues, dead_jobs, waiting_letters};
 use anyhow::{Context, ensure};
 use dlog_client::{Admin, Client, Error};
 use dlog_core::text::escape;
@@ -32,11 +31,11 @@ impl Readers {
                 let starts = of_queue(&admin, &queue.queue, topic).await;
                 readers.insert(name.clone(), starts.with_context(|| format!("can't tell what {name} has finished"))?);
             }
-            // Dead letters are needed until they are sent back.
+            // Dead letters are needed until they are settled.
             if queue.dead_letter.as_deref() == Some(topic) {
-                let progress = queues.iter().filter(|other| other.queue == progress_of(&queue.queue));
-                let own = progress.flat_map(|it| &it.partitions).filter(|it| it.topic == topic);
-                readers.insert(format!("the dead jobs of {name}"), own.map(|it| (it.partition, it.start.0)).collect());
+                let starts = of_letters(client, &queue.queue, topic).await;
+                let starts = starts.with_context(|| format!("can't tell which letters {name} needs"))?;
+                readers.insert(format!("the dead jobs of {name}"), starts);
             }
         }
         let groups = admin.list_groups_of(topic).await.context("can't list its groups")?;
@@ -70,6 +69,16 @@ async fn of_queue(admin: &Admin, queue: &str, topic: &str) -> Result<Starts, Err
     let mut starts = Starts::from_iter(partitions.map(|it| (it.partition, it.start.0)));
     for dead in before.into_iter().chain(dead_jobs(admin, queue).await?).filter(|dead| dead.topic == topic) {
         starts.entry(dead.partition).and_modify(|start| *start = dead.first.min(*start));
+    }
+    Ok(starts)
+}
+
+async fn of_letters(client: &Client, queue: &str, topic: &str) -> Result<Starts, Error> {
+    // A letter that is written meanwhile is beyond these ends.
+    let ends = client.admin().offsets(topic, &[], Default::default()).await?;
+    let mut starts = Starts::from_iter(ends.iter().map(|it| (it.partition, it.high_watermark)));
+    for (partition, offset) in waiting_letters(client, queue, topic).await? {
+        starts.entry(partition).and_modify(|start| *start = offset.min(*start));
     }
     Ok(starts)
 }

@@ -89,8 +89,11 @@ async fn trim_now(args: TrimArgs) -> anyhow::Result<Exit> {
         return Ok(Exit::Done);
     }
     if !args.finished {
-        let offsets = cuts.iter().map(|cut| (cut.partition, cut.log_start..cut.to)).collect();
-        Queues::find(&client).await.of_trim(name, &offsets).into_iter().for_each(out::note);
+        let offsets =
+            std::collections::BTreeMap::from_iter(cuts.iter().map(|cut| (cut.partition, cut.log_start..cut.to)));
+        let queues = Queues::find(&client).await;
+        let of_letters = queues.of_letters(&client, name, |it| offsets.get(&it).cloned().unwrap_or_default()).await;
+        queues.of_trim(name, &offsets).into_iter().chain(of_letters).for_each(out::note);
     }
     if args.dry_run {
         for Cut { partition, log_start, to, records, has_transactions } in cuts {

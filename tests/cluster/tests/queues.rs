@@ -4,9 +4,11 @@ mod commands;
 mod copies;
 mod dead_jobs;
 mod dead_letters;
+mod lives;
 mod logs;
 mod losses;
 mod production;
+pub mod upgrade;
 mod workers;
 
 use dlog_client::queue::Verdict;
@@ -46,8 +48,11 @@ fn with_queue(turn: &Turn, numbers: u64, flags: &str) -> Cluster {
     cluster
 }
 
+/// Without the one figure that changes by itself.
 fn describe(cluster: &Cluster) -> Value {
-    ok(cluster, "queue describe q -o json --timeout 60s").json()
+    let mut queue = ok(cluster, "queue describe q -o json --timeout 60s").json();
+    queue["oldest_ready_ms"] = Value::Null;
+    queue
 }
 
 /// Waits until `q` has these numbers of jobs, and none in any other state.

@@ -119,7 +119,7 @@ class Closed(InBrowser):
         browser.type("[type=file]", str(self.certs / "admin.login"))
         browser.expect("This login is a certificate")
         viewer = {"Overview", "Nodes", "salaries", "billing"}
-        everything = viewer | {"Drain", "New topic", "Records", "Send a record"}
+        everything = viewer | {"Drain", "New topic", "Records", "Send a record", "Users"}
         for user, wanted in (
             ("viewer", viewer),
             ("operator", viewer | {"Drain"}),
@@ -128,6 +128,9 @@ class Closed(InBrowser):
         ):
             browser.type("[name=token]", self.tokens[user] + ENTER)
             browser.expect("Log out")
+            self.offered("users", "read topic" if user == "anna" else "Not allowed")
+            if user == "anna":
+                browser.look("users")
             found = self.offered("topics", "orders-old") | self.offered("groups", "shop.till")
             found |= self.offered("nodes", "Not allowed" if user == "shop" else "Free disk")
             self.assertEqual((found | self.offered("topics/orders", "Settings")) & everything, wanted, user)

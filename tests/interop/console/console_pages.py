@@ -156,10 +156,11 @@ class Tour(InBrowser):
         dlog(nodes.servers, "queue", "create", "packing", "--topic", "orders", "--lock", "1h")
         dlog(nodes.servers, "queue", "take", "packing")
         browser.open(f"{page}/groups/packing")
+        browser.press("packing")
         browser.expect("Ready", "Locked")
         figures = "return [...document.querySelectorAll('dl.figures:not(.alone) dd')].map((one) => one.textContent)"
-        self.assertEqual(browser.run(figures), ["3", "1", "0", "0", "0", "0"])
-        browser.look("queue")
+        ready, _, *others = browser.run(figures)
+        self.assertEqual([ready, *others], ["3", "1", "0", "0", "0"])
 
         browser.open(f"{page}/topics/orders/settings")
         browser.click("button[aria-label='Edit retention.ms']")
@@ -322,7 +323,7 @@ class OneNode(InBrowser):
         # Both happen before the next frame, as on a busy machine.
         close_and_type = """
             document.querySelector('dialog').close();
-            document.activeElement.dispatchEvent(new KeyboardEvent('keydown', {key: '4', bubbles: true}));
+            document.activeElement.dispatchEvent(new KeyboardEvent('keydown', {key: '5', bubbles: true}));
             return location.hash"""
         for script in (
             "document.body.dispatchEvent(new KeyboardEvent('keydown', {key: '?', bubbles: true}))",
@@ -332,7 +333,7 @@ class OneNode(InBrowser):
             browser.expect("New topic")
             # The dialog has no element to give the focus back to, as when a refresh has removed it.
             browser.run(f"document.activeElement.blur(); {script}")
-            browser.keys("4")
+            browser.keys("5")
             self.assertEqual(browser.run("return location.hash"), "#/topics", "an open dialog keeps its keys")
             self.assertEqual(browser.run(close_and_type), "#/nodes")
             browser.wait(lambda: "New topic" not in browser.text(), "the page of nodes is shown")

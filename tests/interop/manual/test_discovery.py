@@ -24,6 +24,7 @@ NAMES = (
     "Replicas",
     "Queues",
     "Jobs",
+    "DeadJobs",
     "Security",
 )
 SERVICES = {f"dlog.v1.{name}" for name in NAMES}

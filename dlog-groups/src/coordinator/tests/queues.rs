@@ -1,6 +1,7 @@
 //! Queues, from the side of the nodes that serve their workers.
 
 mod dead;
+mod letters;
 mod model;
 mod presets;
 mod sizes;
@@ -88,7 +89,7 @@ impl World {
         while let Some(message) = self.messages.pop() {
             let Message::Bury(burial) = message else { continue };
             let copied = Vec::from_iter(burial.runs.iter().flat_map(|run| run.span.offsets()));
-            let result = Ok(Buried { below: u64::MAX, copied: copied.len() as u64, log_start: 0 });
+            let result = Ok(Buried { below: u64::MAX, copied: copied.len() as u64, ..Buried::default() });
             self.tell(Asked::Buried { queue: "q".into(), partition: PARTITION, id: burial.id, result })
                 .expect("it exists");
             offsets.extend(copied);

@@ -33,8 +33,8 @@ impl Ledger {
         }
         let Some(dead_letter) = &step.settings.dead_letter else {
             // The topic was taken out of the settings.
-            for Dying { span, deliveries, reason } in self.dying(usize::MAX) {
-                self.kill(step, span.offsets(), deliveries, &reason);
+            for Dying { span, reason, .. } in self.dying(usize::MAX) {
+                self.keep_dead(step, span.offsets(), &reason);
             }
             return;
         };
@@ -72,11 +72,19 @@ impl Ledger {
         dying.collect()
     }
 
+    pub(in crate::queue) fn awaits_burial(&self, id: u64) -> bool {
+        self.undertaker.sent.as_ref().is_some_and(|(awaited, _)| *awaited == id)
+    }
+
+    pub(in crate::queue) fn is_dying(&self, offsets: Range<u64>) -> bool {
+        self.runs.within(offsets).any(|(_, jobs)| matches!(jobs.state, State::Dying(_)))
+    }
+
     /// Takes the result of a burial.
     pub(in crate::queue) fn buried(&mut self, step: &mut Step<'_>, id: u64, result: Result<Buried, String>) {
         let Some((_, sent)) = self.undertaker.sent.take_if(|(awaited, _)| *awaited == id) else { return };
         self.undertaker.trouble = result.as_ref().err().cloned();
-        let Ok(Buried { below, copied, log_start }) = result else {
+        let Ok(Buried { below, copied, log_start, .. }) = result else {
             self.undertaker.next_at = step.now.monotonic.plus(PAUSE_AFTER_FAILURE);
             return;
         };

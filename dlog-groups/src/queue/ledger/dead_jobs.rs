@@ -41,7 +41,43 @@ impl Ledger {
         self.count_dropped(step, count);
     }
 
-    fn count_dropped(&mut self, step: &Step<'_>, count: u64) {
+    /// The parts of these offsets that are unfinished, or are dead without a letter.
+    pub(in crate::queue) fn known(&self, offsets: Range<u64>) -> impl Iterator<Item = Range<u64>> {
+        let new = Some(offsets.start.max(self.marks.next)..offsets.end).filter(|new| !new.is_empty());
+        self.runs.within(offsets.clone()).map(|(part, _)| part).chain(self.dead.within(offsets)).chain(new)
+    }
+
+    /// The parts of these offsets that are finished.
+    fn finished(&self, offsets: Range<u64>) -> Vec<Range<u64>> {
+        let (mut parts, mut first, end) = (Vec::new(), offsets.start, offsets.end.min(self.marks.next));
+        for (run, _) in self.runs.within(first..end) {
+            parts.push(first..run.start);
+            first = run.end;
+        }
+        parts.push(first..end);
+        parts.retain(|part| !part.is_empty());
+        parts
+    }
+
+    /// Makes dead jobs with letters ready again.
+    pub(in crate::queue) fn revive(&mut self, step: &mut Step<'_>, offsets: Range<u64>) {
+        for part in self.finished(offsets) {
+            self.runs.put(step, part.clone(), super::waiting(step, 0, Duration::ZERO));
+            self.dead.remove(step, part);
+        }
+    }
+
+    /// Keeps dead jobs that have lost their letters. They take the room of those.
+    pub(in crate::queue) fn keep_finished(&mut self, step: &mut Step<'_>, offsets: Range<u64>) {
+        self.finished(offsets).into_iter().for_each(|part| _ = self.dead.insert(step, part));
+    }
+
+    pub(super) fn count_revived(&mut self, count: u64) {
+        let count = count.min(self.marks.dead);
+        (self.marks.dead, self.marks.revived) = (self.marks.dead - count, self.marks.revived + count);
+    }
+
+    pub(in crate::queue) fn count_dropped(&mut self, step: &Step<'_>, count: u64) {
         if count > 0 {
             self.marks.dropped += count;
             self.marks.dropped_ms = step.now.wall_ms;
@@ -61,7 +97,7 @@ impl Ledger {
                     self.runs.put(step, part, super::waiting(step, 0, Duration::ZERO));
                 }
                 let count = self.dead.remove(step, offsets);
-                self.marks.dead = self.marks.dead.saturating_sub(count);
+                self.count_revived(count);
                 count
             }
             DeadChange::Discard => self.dead.remove(step, offsets),

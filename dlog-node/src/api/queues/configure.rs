@@ -20,6 +20,7 @@ use dlog_groups::request::Partition;
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{self, ConfigureQueueRequest, QueueDefinition, QueueMode};
 use dlog_replication::Catalogue;
+use dlog_replication::level::LEVEL_OF_LETTERS;
 use prost::Message as _;
 use std::collections::BTreeSet;
 use std::mem::discriminant;
@@ -177,9 +178,7 @@ impl QueueApi {
     ) -> Result<v1::DescribeQueueResponse, ErrorDetail> {
         self.groups.check(caller, Operation::Describe, &request.queue, [])?;
         let mut described = self.describe_all(request).await?;
-        let topics = &mut described.definition.get_or_insert_default().topics;
-        described.hidden_topics = topics.extract_if(.., |topic| !caller.sees_topic(topic)).count() as u32;
-        described.partitions.retain(|partition| caller.sees_topic(&partition.topic));
+        hide_topics(caller, &mut described);
         Ok(described)
     }
 
@@ -264,13 +263,22 @@ pub(super) fn settings_change(
     catalogue: &Catalogue,
     request: &ConfigureQueueRequest,
 ) -> Result<Configure, ErrorDetail> {
+    // Version 0.6 can't load a queue that has this setting, so its default is never stored.
+    let is_left_out =
+        |name: &str, value: &str| name == settings::REMEMBERS && value.trim().eq_ignore_ascii_case("true");
+    let forgets =
+        request.settings.get(settings::REMEMBERS).is_some_and(|value| !is_left_out(settings::REMEMBERS, value));
+    if forgets && catalogue.level() < LEVEL_OF_LETTERS {
+        return Err(super::letters::before_upgrade());
+    }
     if let Some(topic) = settings::Settings::parse(&request.settings).map_err(invalid_argument)?.dead_letter
         && !request.copied
     {
         dead_letters::check_topic(lookup::topic(catalogue, &TopicRef::Name(topic))?)?;
     }
     let defaults = request.defaults.iter().map(|name| (name.clone(), None));
-    let own = request.settings.iter().map(|(name, value)| (name.clone(), Some(value.clone())));
+    let own =
+        request.settings.iter().map(|(name, value)| (name.clone(), (!is_left_out(name, value)).then(|| value.clone())));
     Ok(Configure {
         queue: request.queue.clone(),
         settings: defaults.chain(own).collect(),
@@ -283,4 +291,11 @@ pub(super) fn settings_change(
 fn id_of(catalogue: &Catalogue, name: &str) -> Result<dlog_core::TopicId, ErrorDetail> {
     let topic = lookup::topic(catalogue, &TopicRef::Name(crate::api::groups::topic_name(name)?))?;
     if topic.name.is_reserved() { Err(invalid_argument(format!("{name} holds no jobs"))) } else { Ok(topic.topic) }
+}
+
+/// Leaves out the topics that the caller may not see.
+pub(super) fn hide_topics(caller: &Caller, described: &mut v1::DescribeQueueResponse) {
+    let topics = &mut described.definition.get_or_insert_default().topics;
+    described.hidden_topics = topics.extract_if(.., |topic| !caller.sees_topic(topic)).count() as u32;
+    described.partitions.retain(|partition| caller.sees_topic(&partition.topic));
 }

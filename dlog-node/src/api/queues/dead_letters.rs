@@ -17,7 +17,7 @@ use dlog_core::limits::MIB;
 use dlog_core::{BatchBuilder, Codec, LogId, NodeId, Offset, PartitionIndex, Record, TopicId};
 use dlog_groups::message::Fate;
 use dlog_groups::queue::exchange::{Burial, Buried, Dying, Span};
-use dlog_protocol::dead_letter::{NOT_COPIED, Origin};
+use dlog_protocol::dead_letter::{BASE_OFFSET_HEADER, NOT_COPIED, Origin};
 use dlog_protocol::v1::{AppendLettersRequest, QueueMessage};
 use dlog_protocol::{Isolation, TopicRef};
 use dlog_replication::catalogue::TopicInfo;
@@ -62,7 +62,7 @@ impl QueueApi {
     pub(in crate::api) async fn bury(&self, burial: &Burial) -> Result<Buried, ErrorDetail> {
         let span = burial.runs.first().ok_or_else(|| invalid_argument("a burial needs jobs"))?.span;
         if self.context().catalogue().was_topic_deleted(TopicId(span.topic)) {
-            return Ok(Buried { below: u64::MAX, copied: 0, log_start: u64::MAX });
+            return Ok(Buried { below: u64::MAX, log_start: u64::MAX, ..Buried::default() });
         }
         let Some(node) = self.other_leader(span.partition()).await? else { return self.bury_here(burial).await };
         let peers = &self.context().peers;
@@ -105,7 +105,10 @@ impl QueueApi {
         if !letters.batch.is_empty() {
             let batch = letters.batch.build().map_err(|error| invalid_argument(error.to_string()))?;
             let partition = index.0 % target.partitions;
-            in_time(self.send(AppendLettersRequest { topic_id: target.topic.0, partition, batch })).await?;
+            let first = in_time(self.send(AppendLettersRequest { topic_id: target.topic.0, partition, batch })).await?;
+            let copied = letters.buried.copied;
+            letters.buried.letters =
+                first.map(|first| Span { topic: target.topic.0, index: partition, first, end: first + copied });
         }
         Ok(letters.buried)
     }
@@ -156,26 +159,30 @@ impl QueueApi {
         Ok(())
     }
 
-    async fn send(&self, request: AppendLettersRequest) -> Result<(), ErrorDetail> {
+    /// Returns the offset of the first letter, unless the leader is older than version 0.7.
+    async fn send(&self, request: AppendLettersRequest) -> Result<Option<u64>, ErrorDetail> {
         let peers = &self.context().peers;
         match self.other_leader((TopicId(request.topic_id), PartitionIndex(request.partition))).await? {
-            Some(node) => forwarded(peers.queue_peer(node)?.append(peers.request(request)).await).map(drop),
-            None => self.append(request).await,
+            Some(node) => forwarded(peers.queue_peer(node)?.append(peers.request(request)).await.map(|answer| {
+                let first = answer.metadata().get(BASE_OFFSET_HEADER).and_then(|it| it.to_str().ok()?.parse().ok());
+                answer.map(|_| first)
+            })),
+            None => self.append(request).await.map(|first| Some(first.0)),
         }
     }
 
-    /// Appends dead letters to a partition that this node leads.
+    /// Appends dead letters to a partition that this node leads, and returns the first one's offset.
     ///
     /// # Errors
     /// As for a producer's batch.
-    pub async fn append(&self, request: AppendLettersRequest) -> Result<(), ErrorDetail> {
+    pub async fn append(&self, request: AppendLettersRequest) -> Result<Offset, ErrorDetail> {
         let catalogue = self.context().catalogue();
         let topic = lookup::topic(&catalogue, &TopicRef::Id(TopicId(request.topic_id)))?;
         check_topic(topic)?;
         let deadline = Instant::now() + super::CALL_TIMEOUT;
         let submitted =
             append::submit_own(self.context(), topic, PartitionIndex(request.partition), request.batch, deadline);
-        submitted.await?.acked().await.map(drop)
+        submitted.await?.acked().await.map(|acked| acked.base_offset)
     }
 
     /// The node that leads a partition; `None` if that is this one.
@@ -221,6 +228,10 @@ impl Letters<'_> {
         self.bytes = bytes;
         self.buried.below = offset + 1;
         self.buried.copied += 1;
+        match self.buried.jobs.last_mut() {
+            Some(last) if last.end == offset => last.end += 1,
+            _ => self.buried.jobs.push(Span::new(run.span.partition(), offset..offset + 1)),
+        }
         true
     }
 

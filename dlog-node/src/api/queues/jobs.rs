@@ -115,10 +115,10 @@ impl QueueApi {
     }
 }
 
-fn span(jobs: &JobRange) -> Span {
+pub(super) fn span(jobs: &JobRange) -> Span {
     Span { topic: jobs.topic_id, index: jobs.partition, first: jobs.first, end: jobs.end }
 }
 
-fn range(Span { topic, index, first, end }: Span) -> JobRange {
+pub(super) fn range(Span { topic, index, first, end }: Span) -> JobRange {
     JobRange { topic_id: topic, partition: index, first, end, ..JobRange::default() }
 }

@@ -76,6 +76,10 @@ impl Environment for Task {
         self.catalogue.borrow().level() >= dlog_replication::level::LEVEL_OF_DEAD_JOBS
     }
 
+    fn allows_letters(&self) -> bool {
+        self.catalogue.borrow().level() >= dlog_replication::level::LEVEL_OF_LETTERS
+    }
+
     fn allows_lock_ends(&self) -> bool {
         self.catalogue.borrow().level() >= dlog_replication::level::LEVEL_OF_LOCK_ENDS
     }

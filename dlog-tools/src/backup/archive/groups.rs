@@ -1,5 +1,6 @@
 //! `groups.json`: the committed offsets of consumer groups, and the topics and settings of queues.
 
+use super::letters::LettersFile;
 use super::{Archive, BadFile, TopicFile, read_json, write_json};
 use crate::backup::concurrent;
 use anyhow::Context;
@@ -26,11 +27,13 @@ pub struct QueueFile {
     pub topics: Vec<String>,
     /// Those that were set.
     pub settings: BTreeMap<String, String>,
+    #[serde(default, skip_serializing_if = "LettersFile::is_empty")]
+    pub letters: LettersFile,
 }
 
 impl From<v1::QueueDefinition> for QueueFile {
     fn from(v1::QueueDefinition { topics, settings, .. }: v1::QueueDefinition) -> QueueFile {
-        QueueFile { topics, settings }
+        QueueFile { topics, settings, letters: LettersFile::default() }
     }
 }
 
@@ -80,7 +83,7 @@ async fn of_group(
     admin: Admin,
     v1::GroupSummary { group, kind, .. }: v1::GroupSummary,
 ) -> anyhow::Result<Option<GroupFile>> {
-    let queue = match (kind == dlog_core::queue::KIND).then(|| admin.queue_definition(&group)) {
+    let mut queue: Option<QueueFile> = match (kind == dlog_core::queue::KIND).then(|| admin.queue_definition(&group)) {
         None => None,
         Some(definition) => match definition.await {
             Err(error)
@@ -91,6 +94,10 @@ async fn of_group(
             definition => Some(definition.with_context(|| format!("can't read queue {}", escape(&group)))?.into()),
         },
     };
+    if let Some(queue) = &mut queue {
+        let letters = LettersFile::read(&admin, &group).await;
+        queue.letters = letters.with_context(|| format!("can't read the dead letters of queue {}", escape(&group)))?;
+    }
     // A job that is retried or dies while the starts are read is in one of the two lists.
     let mut dead = dead_jobs(&admin, &group, queue.is_some()).await?;
     let described = match admin.describe_group(&group).await {

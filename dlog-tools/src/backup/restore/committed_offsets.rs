@@ -122,6 +122,11 @@ pub async fn restore(
         count(group, restore_one(client, archive, ahead, &plans).await?);
         queues::restore(&admin, &group.group, queue, &plans, existing.is_some()).await.with_context(cannot)?;
         queues::restore_dead_jobs(client, archive, ahead, &plans).await.with_context(cannot)?;
+        let mut with_letters = plans.clone();
+        with_letters.extend(by_name.iter().filter(|(name, _)| !queue.topics.iter().any(|own| own == *name)));
+        super::letters::restore(&admin, archive, &group.group, &queue.letters, &with_letters)
+            .await
+            .with_context(cannot)?;
         queues::warn_of_finished_jobs(group, &plans, existing.as_ref());
     }
     Ok(moved)

@@ -2,7 +2,7 @@
 
 use super::plan::TopicPlan;
 use crate::backup::archive::Archive;
-use crate::backup::archive::groups::{CommittedOffset, GroupFile, QueueFile};
+use crate::backup::archive::groups::{GroupFile, QueueFile};
 use dlog_client::v1::{ConfigureQueueRequest, DeadJobsChange, JobRange, QueueDefinition};
 use dlog_client::{Admin, Client, Error, ErrorCode};
 use dlog_core::queue::settings::{DEAD_LETTER, FROM};
@@ -58,7 +58,7 @@ pub async fn restore_dead_jobs(
     for at in group.positions.iter().filter(|at| !at.dead.is_empty()) {
         let Some(plan) = plans.get(at.topic.as_str()).filter(|plan| at.is_in(&plan.topic)) else { continue };
         let (topic_id, partition) = (admin.topic_id(&plan.name).await?.0, at.partition);
-        let ranges = tokio::task::block_in_place(|| restored_ranges(archive, plan, at))?;
+        let ranges = tokio::task::block_in_place(|| restored_ranges(archive, plan, partition, &at.dead))?;
         let ranges = ranges.into_iter().filter(|[first, end]| first < end);
         jobs.extend(ranges.map(|[first, end]| JobRange { topic_id, partition, first, end, ..JobRange::default() }));
     }
@@ -71,15 +71,21 @@ pub async fn restore_dead_jobs(
     }
 }
 
-/// The offsets that a partition's dead jobs have after the restore.
-fn restored_ranges(archive: &Archive, plan: &TopicPlan, at: &CommittedOffset) -> anyhow::Result<Vec<[u64; 2]>> {
-    let Some(has) = plan.topic.partitions.get(at.partition as usize) else { return Ok(Vec::new()) };
+/// The offsets that these ranges of a partition have after the restore.
+pub fn restored_ranges(
+    archive: &Archive,
+    plan: &TopicPlan,
+    partition: u32,
+    ranges: &[[u64; 2]],
+) -> anyhow::Result<Vec<[u64; 2]>> {
+    let Some(has) = plan.topic.partitions.get(partition as usize) else { return Ok(Vec::new()) };
     if plan.is_original || plan.keeps_offsets {
-        return Ok(at.dead.clone());
+        return Ok(ranges.to_vec());
     }
-    let saved = Vec::from_iter(BTreeSet::from_iter(at.dead.iter().flatten().copied()));
-    let restored = BTreeMap::from_iter(saved.iter().zip(archive.records_before_each(&at.topic, *has, &saved)?));
-    Ok(at.dead.iter().map(|range| range.map(|offset| restored[&offset])).collect())
+    let saved = Vec::from_iter(BTreeSet::from_iter(ranges.iter().flatten().copied()));
+    let restored =
+        BTreeMap::from_iter(saved.iter().zip(archive.records_before_each(&plan.topic.name, *has, &saved)?));
+    Ok(ranges.iter().map(|range| range.map(|offset| restored[&offset])).collect())
 }
 
 /// Creates a queue, or adds the restored topics to one that `exists`, whose settings then stay.

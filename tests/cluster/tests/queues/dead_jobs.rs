@@ -86,7 +86,7 @@ fn in_a_topic_open_and_go_back_to_their_partitions_once_these_take_them() {
     let public = ok(&cluster, &format!("key new {key}")).text().trim().to_owned();
     produce(&cluster, &format!("t -p 1 --encrypt-to {public}"), 0..3);
     for queue in ["q", "other"] {
-        ok(&cluster, &format!("queue create {queue} --topic t --dead-letter failed --lock 1h"));
+        ok(&cluster, &format!("queue create {queue} --topic t --dead-letter failed --remember-dead false --lock 1h"));
     }
     ok(&cluster, &format!("queue reject other {}", receipts(&ok(&cluster, "queue take other").json_lines())));
     let jobs = take(&cluster, "-n 3");
@@ -104,7 +104,7 @@ fn in_a_topic_open_and_go_back_to_their_partitions_once_these_take_them() {
     cluster.dlog(["produce", "t", "-p", "1"]).stdin("x".repeat(5_000)).ok();
     settle(&cluster, "accept", &take(&cluster, "-n 9"));
     ok(&cluster, "topic alter t --config retention.bytes=4KiB --config retention.discard=new");
-    dlog(&cluster, "queue retry q --dead").expect_code(1).expect_says(&["retried 0", "was not sent"]);
+    dlog(&cluster, "queue retry q --dead").expect_code(1).expect_says(&["retried 0", "were not sent"]);
     ok(&cluster, "topic alter t --config retention.bytes=1MiB");
     ok(&cluster, "queue retry q --dead --timeout 60s").expect_says(&["retried 2"]);
     ok(&cluster, "queue retry q --dead").expect_says(&["retried 0"]);
@@ -116,7 +116,7 @@ fn in_a_topic_open_and_go_back_to_their_partitions_once_these_take_them() {
 #[test]
 fn of_a_compacted_topic_replace_no_newer_value_unasked() {
     let turn = Turn::take("queue-overwrite");
-    let cluster = with_queue(&turn, 0, "--dead-letter failed --lock 1h");
+    let cluster = with_queue(&turn, 0, "--dead-letter failed --remember-dead false --lock 1h");
     ok(&cluster, "topic alter t --config cleanup.policy=compact");
     produce(&cluster, "t --key k", 0..1);
     settle(&cluster, "reject", &take(&cluster, ""));
@@ -124,7 +124,7 @@ fn of_a_compacted_topic_replace_no_newer_value_unasked() {
     ok(&cluster, "topic trim failed --to 1 --dry-run").expect_says(&["never retried"]);
     dlog(&cluster, "queue retry q --dead --timeout 60s").expect_code(1).expect_says(&["retried 0", "--overwrite"]);
     ok(&cluster, "queue retry q --dead --overwrite").expect_says(&["retried 1"]);
-    ok(&cluster, "queue alter q --dead-letter=").expect_says(&["letters in failed"]);
+    ok(&cluster, "queue alter q --dead-letter= --remember-dead true").expect_says(&["letters in failed"]);
     cluster.finish();
 }
 

@@ -104,6 +104,21 @@ fn a_command_is_ended_at_its_timeout_and_with_its_lock() {
 }
 
 #[test]
+fn a_timeout_also_ends_processes_that_have_left_the_group() {
+    let turn = Turn::take("queue-descendants");
+    let cluster = with_queue(&turn, 1, "--lock 1h --deliveries 2 --retry-delay 0s");
+    let waiter = format!("sh -c 'echo $$ >>ids; {AWAIT_GATE}'");
+    let mut worker =
+        work(&turn, &cluster, "--job-timeout 2s", &format!("(setsid {waiter} &); timeout 600 {waiter}; true"));
+    assert!(worker.wait("it ends", wait::LONG).success());
+    for id in std::fs::read_to_string(turn.dir().join("ids")).expect("they have begun").lines() {
+        let state = std::fs::read_to_string(format!("/proc/{id}/stat")).unwrap_or_default();
+        assert!(state.is_empty() || state.contains(") Z "), "{state}");
+    }
+    cluster.finish();
+}
+
+#[test]
 fn an_accept_outlasts_an_outage_and_an_encrypted_job_needs_a_key() {
     let turn = Turn::take("queue-outage");
     let mut cluster = with_queue(&turn, 1, "--lock 1h");

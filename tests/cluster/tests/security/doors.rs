@@ -36,6 +36,13 @@ struct Change {
 const TOPIC: &str = "topic create NAME --partitions 1";
 const QUEUE: &str = "queue create NAME --topic x-jobs";
 const WITH_LETTERS: &str = "queue create NAME --topic x-jobs --dead-letter x-failed";
+/// A queue with one dead job.
+const DEAD: &[&str] = &[
+    TOPIC,
+    "produce NAME",
+    "queue create NAME --topic NAME --dead-letter x-failed --deliveries 2 --retry-delay 0s",
+    "queue work NAME -- false",
+];
 const GROUP: &str = "group seek NAME --topic x-jobs --to earliest";
 const SEEK: &str = "POST /v1/group/seek?name=NAME&topic=x-jobs&to=earliest";
 const ADD_TOPIC: Option<(&str, &str)> = Some(("PUT /v1/queues/NAME", r#"{"topics":["x-more"]}"#));
@@ -68,7 +75,8 @@ const OF_THE_CLUSTER: &[Change] = &[
 const OF_GROUPS: &[Change] = &[
     Change { before: &[GROUP], command: GROUP, http: Some((SEEK, "")), kafka: Some(requests::commit),
         user: "worker", entry: None },
-    Change { before: &[GROUP], command: "group delete NAME --yes", http: None, kafka: Some(requests::delete_group),
+    Change { before: &[GROUP], command: "group delete NAME --yes", http: Some(("DELETE /v1/groups/NAME", "")),
+        kafka: Some(requests::delete_group),
         user: "lead", entry: None },
     Change { before: &[], command: QUEUE, http: Some(("PUT /v1/queues/NAME", r#"{"topics":["x-jobs"]}"#)), kafka: None,
         user: "worker", entry: Some("create queue NAME of x-jobs share.auto.offset.reset=earliest") },
@@ -98,8 +106,13 @@ const OF_GROUPS: &[Change] = &[
         kafka: Some(requests::seek_in_more), user: "owner", entry: Some("seek queue NAME in x-more add x-more") },
     Change { before: &[QUEUE], command: "queue delete NAME --topic x-jobs --yes", http: None,
         kafka: Some(requests::remove_topic), user: "lead", entry: Some("alter queue NAME remove x-jobs") },
-    Change { before: &[QUEUE], command: "queue delete NAME --yes", http: None, kafka: Some(requests::delete_group),
-        user: "lead", entry: Some("delete queue NAME") },
+    Change { before: &[QUEUE], command: "queue delete NAME --yes", http: Some(("DELETE /v1/group?name=NAME", "")),
+        kafka: Some(requests::delete_group), user: "lead", entry: Some("delete queue NAME") },
+    Change { before: DEAD, command: "queue retry NAME --dead", http: Some(("POST /v1/queues/NAME/retry?all", "")),
+        kafka: None, user: "worker", entry: Some("retry 1 dead jobs of queue NAME") },
+    Change { before: DEAD, command: "queue discard NAME --dead --yes",
+        http: Some(("POST /v1/queue/discard?name=NAME&all", "")), kafka: None, user: "lead",
+        entry: Some("discard 1 dead jobs of queue NAME") },
 ];
 
 #[derive(Clone, Copy, Debug)]
@@ -152,7 +165,12 @@ fn check(name: &str, changes: &[Change]) {
     for (number, (change, door)) in changes.iter().flat_map(|it| it.doors().map(move |door| (it, door))).enumerate() {
         let name = format!("x{number}");
         for line in change.before {
-            secured.dlog(&format!("{} --timeout 60s", line.replace("NAME", &name))).stdin("one\n").ok();
+            let (words, command) = line.split_at(line.find(" -- ").unwrap_or(line.len()));
+            secured.dlog(&format!("{} --timeout 60s{command}", words.replace("NAME", &name))).stdin("one\n").ok();
+        }
+        if change.before == DEAD {
+            let describe = || secured.dlog(&format!("queue describe {name} -o json --timeout 60s")).ok().json();
+            wait::until("it has its letter", wait::LONG, || (describe()["dead_waiting"] == 1).then_some(()));
         }
         let first = USERS.iter().position(|(user, _)| *user == change.user).expect("one of the users");
         for at in [first - 1, first] {

@@ -37,6 +37,12 @@ fn add_schemas_without_the_registry(cluster: &Cluster, old: &Path, new: &Path) -
     raised
 }
 
+fn use_the_registry(cluster: &Cluster, raised: u64) {
+    let mut registry = Api::of(&cluster.nodes[0]);
+    assert_eq!(registry.register("again", &avro("B", &[])), 2);
+    assert!(registry.register("E", &avro("E", &[])) > raised + 100_000);
+}
+
 /// A cluster with a store, whose nodes run these binaries.
 fn form(dir: &Path, binaries: [&Path; 3]) -> Cluster {
     let folder = Folder::new(dir);
@@ -211,6 +217,7 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
     assert_eq!(plan, wanted);
     assert_eq!(level(&cluster), before);
     let raised = add_schemas_without_the_registry(&cluster, &old, &new);
+    crate::queues::upgrade::before(&cluster, &old, &new);
 
     replace_each(&mut cluster, &old, &mut producing, |_, _| {});
     assert_eq!(warnings(&cluster), [""; 0]);
@@ -230,9 +237,8 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
     assert_eq!(level(&cluster), before + 1);
     assert_eq!(warnings(&cluster), [""; 0]);
     cluster.dlog(["cluster", "finish-upgrade"]).ok().expect_says(&["no upgrade to finish"]);
-    let mut registry = Api::of(&cluster.nodes[0]);
-    assert_eq!(registry.register("again", &avro("B", &[])), 2);
-    assert!(registry.register("E", &avro("E", &[])) > raised + 100_000);
+    use_the_registry(&cluster, raised);
+    crate::queues::upgrade::after(&cluster, &old, &new);
     assert_refused(&mut cluster, &old);
     tier_more(&cluster, &input, 3, &old);
 

@@ -205,7 +205,13 @@ impl World {
         copies.iter().for_each(|job| self.jobs.checker.copied(*job));
         self.counts.dead_letters += copies.len() as u64;
         let result = match copies.last().filter(|_| luck != 2) {
-            Some((_, last)) => Ok(Buried { below: last + 1, copied: copies.len() as u64, log_start: 0 }),
+            Some((_, last)) => {
+                let (copied, partition) = (copies.len() as u64, burial.runs[0].span.partition());
+                let end = self.counts.dead_letters;
+                let letters = Some(Span { topic: u64::MAX, index: 0, first: end - copied, end });
+                let jobs = copies.iter().map(|(_, offset)| Span::new(partition, *offset..offset + 1)).collect();
+                Ok(Buried { below: last + 1, copied, log_start: 0, letters, jobs })
+            }
             None => Err("no answer".to_owned()),
         };
         if self.is_alive(node_of(replica), life) {

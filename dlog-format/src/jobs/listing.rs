@@ -1,0 +1,205 @@
+//! [`Jobs`]: a queue's jobs in one state, one by one.
+
+use super::ranges::part;
+use super::records::Records;
+use super::{Known, length};
+use bytes::Bytes;
+use dlog_client::v1::{Death, JobRange};
+use dlog_client::{Client, Error, ErrorCode, Header, Record};
+use dlog_protocol::dead_letter::{self, NOT_COPIED, Origin};
+use std::collections::{BTreeMap, VecDeque};
+
+/// A record with more is listed as if it were gone.
+const KEY_AND_HEADERS_MAX: usize = 16 * dlog_core::limits::KIB;
+
+pub struct Job {
+    /// One offset, with what is known of its deliveries and its lock.
+    pub place: JobRange,
+    pub reason: Option<String>,
+    pub died_ms: Option<i64>,
+    pub letter: Option<JobRange>,
+    /// False if only its letter tells of it.
+    pub is_remembered: bool,
+    pub record: Option<Record>,
+    /// The size of its whole value, once the record is shortened.
+    pub value_bytes: Option<usize>,
+}
+
+pub struct Jobs {
+    client: Client,
+    queue: String,
+    /// Each range with its letters.
+    ranges: VecDeque<(JobRange, Option<JobRange>)>,
+    /// The deaths in each partition, the newest first, and their lowest offset.
+    deaths: BTreeMap<(u64, u32), (u64, Vec<Death>)>,
+    unread: Records,
+    /// Whether the caller may not read some letters, so that jobs may be missing.
+    pub has_forbidden_letters: bool,
+}
+
+type Key = (u64, u32, u64);
+
+fn key(place: &JobRange) -> Key {
+    (place.topic_id, place.partition, place.first)
+}
+
+impl Job {
+    /// Copies what it keeps of the record, so that a page holds no batches.
+    fn shorten(&mut self, value_max: Option<usize>) {
+        let Some((record, most)) = self.record.take().zip(value_max) else { return };
+        let size = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
+        let others = size(&record.key) + record.headers.iter().map(|it| it.key.len() + size(&it.value)).sum::<usize>();
+        let copy = |bytes: Bytes| Bytes::copy_from_slice(&bytes);
+        self.value_bytes = Some(size(&record.value));
+        self.record = (others <= KEY_AND_HEADERS_MAX).then(|| Record {
+            timestamp: record.timestamp,
+            key: record.key.map(copy),
+            value: record.value.map(|value| copy(crate::records::cut(&value, most))),
+            headers: record.headers.into_iter().map(|it| Header { value: it.value.map(copy), ..it }).collect(),
+        });
+    }
+
+    fn note_letter(&mut self, origin: Origin, mut record: Record) {
+        self.place.deliveries.get_or_insert(origin.deliveries);
+        self.died_ms.get_or_insert(record.timestamp.0);
+        dead_letter::strip(&mut record);
+        self.record = self.record.take().or((!origin.message.ends_with(NOT_COPIED)).then_some(record));
+        self.reason.get_or_insert(origin.message);
+    }
+}
+
+impl Jobs {
+    pub fn new(client: &Client, known: Known) -> Jobs {
+        let mut deaths = BTreeMap::<_, (u64, Vec<Death>)>::new();
+        for death in known.deaths {
+            let (topic, partition, first) = death.jobs.as_ref().map(key).unwrap_or_default();
+            let (lowest, all) = deaths.entry((topic, partition)).or_insert((first, Vec::new()));
+            *lowest = first.min(*lowest);
+            all.push(death);
+        }
+        let with_letters = known.remembered.into_iter().filter_map(|range| Some((range.jobs?, range.letters)));
+        let ranges = known.jobs.into_iter().map(|jobs| (jobs, None)).chain(with_letters).collect();
+        let unread = Records::new(client, known.unread);
+        Jobs { client: client.clone(), queue: known.queue, ranges, deaths, unread, has_forbidden_letters: false }
+    }
+
+    pub async fn skip(&mut self, mut count: u64) -> Result<(), Error> {
+        while count > 0
+            && let Some((jobs, _)) = self.take(count)
+        {
+            count -= length(&jobs);
+        }
+        while count > 0 && self.next_letter().await?.is_some() {
+            count -= 1;
+        }
+        Ok(())
+    }
+
+    /// At most `count` jobs of the next range.
+    fn take(&mut self, count: u64) -> Option<(JobRange, Option<JobRange>)> {
+        let (jobs, letters) = self.ranges.front_mut()?;
+        let count = count.min(length(jobs));
+        let cut = |range: &mut JobRange| {
+            range.first += count;
+            part(range, range.first - count..range.first)
+        };
+        let taken = (cut(jobs), letters.as_mut().map(cut));
+        self.ranges.pop_front_if(|(jobs, _)| length(jobs) == 0);
+        Some(taken)
+    }
+
+    /// The next job, without what only a read of its record or letter tells.
+    pub async fn next(&mut self) -> Result<Option<Job>, Error> {
+        let Some((mut place, letter)) = self.take(1) else { return self.next_letter().await };
+        let deaths = self.deaths.get(&(place.topic_id, place.partition)).filter(|(lowest, _)| *lowest <= place.first);
+        let has_it =
+            |death: &&Death| death.jobs.as_ref().is_some_and(|jobs| (jobs.first..jobs.end).contains(&place.first));
+        let death = deaths.and_then(|(_, all)| all.iter().find(has_it));
+        place.deliveries = place.deliveries.or(death.and_then(|death| death.jobs.as_ref()?.deliveries));
+        let (reason, died_ms) = (death.map(|death| death.reason.clone()), death.map(|death| death.at_ms));
+        Ok(Some(Job { place, reason, died_ms, letter, is_remembered: true, record: None, value_bytes: None }))
+    }
+
+    async fn next_letter(&mut self) -> Result<Option<Job>, Error> {
+        loop {
+            let found = match self.unread.next().await {
+                Err(error) if error.code() == ErrorCode::PermissionDenied => {
+                    self.has_forbidden_letters = true;
+                    None
+                }
+                found => found?,
+            };
+            let Some(found) = found else { return Ok(None) };
+            let Some(origin) = Origin::of(&found.record).filter(|origin| origin.queue == self.queue) else { continue };
+            let (topic, partition, first) = (origin.topic.clone(), origin.partition, origin.offset);
+            let place = JobRange { topic, partition, first, end: first.saturating_add(1), ..JobRange::default() };
+            let letter = Some(found.place());
+            let mut job = Job {
+                place,
+                reason: None,
+                died_ms: None,
+                letter,
+                is_remembered: false,
+                record: None,
+                value_bytes: None,
+            };
+            job.note_letter(origin, found.record);
+            return Ok(Some(job));
+        }
+    }
+
+    /// The next jobs. Letters give the reasons that the queue has forgotten. With `value_max`, the
+    /// jobs have their records.
+    pub async fn page(&mut self, limit: usize, value_max: Option<usize>) -> Result<Vec<Job>, Error> {
+        let mut jobs = Vec::new();
+        while jobs.len() < limit
+            && let Some(mut job) = self.next().await?
+        {
+            job.shorten(value_max);
+            jobs.push(job);
+        }
+        let own = |job: &Job| (job.is_remembered && value_max.is_some()).then(|| job.place.clone());
+        let keep = |job: &mut Job, record| {
+            job.record = Some(record);
+            job.shorten(value_max);
+        };
+        self.read_into(&mut jobs, own, keep).await?;
+        let is_lacking = |job: &Job| job.reason.is_none() || (value_max.is_some() && job.record.is_none());
+        let note = |job: &mut Job, letter: Record| {
+            let Some(origin) = Origin::of(&letter) else { return };
+            let had_record = job.record.is_some();
+            job.note_letter(origin, letter);
+            if !had_record {
+                job.shorten(value_max);
+            }
+        };
+        self.read_into(&mut jobs, |job| job.letter.clone().filter(|_| job.is_remembered && is_lacking(job)), note)
+            .await?;
+        Ok(jobs)
+    }
+
+    /// A caller who may not read a topic still sees its jobs.
+    async fn read_into(
+        &mut self,
+        jobs: &mut [Job],
+        place: impl Fn(&Job) -> Option<JobRange>,
+        note: impl Fn(&mut Job, Record),
+    ) -> Result<(), Error> {
+        let mut by_topic = BTreeMap::<u64, BTreeMap<Key, (usize, JobRange)>>::new();
+        for (index, place) in jobs.iter().enumerate().filter_map(|(index, job)| Some((index, place(job)?))) {
+            by_topic.entry(place.topic_id).or_default().insert(key(&place), (index, place));
+        }
+        for places in by_topic.into_values() {
+            let mut records =
+                Records::new(&self.client, Vec::from_iter(places.values().map(|(_, place)| place.clone())));
+            loop {
+                match records.next().await {
+                    Ok(Some(found)) => note(&mut jobs[places[&key(&found.place())].0], found.record),
+                    Err(error) if error.code() != ErrorCode::PermissionDenied => return Err(error),
+                    _ => break,
+                }
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,79 @@
+//! [`Offsets`]: a set of places in topics, which divides ranges of jobs.
+
+use dlog_client::v1::{JobRange, LetterRange};
+use dlog_protocol::message;
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+/// By topic's name, partition and first offset: the end. No ranges overlap.
+#[derive(Clone, Debug, Default)]
+pub struct Offsets(BTreeMap<String, BTreeMap<(u32, u64), u64>>);
+
+impl Offsets {
+    pub fn insert(&mut self, topic: &str, partition: u32, offsets: Range<u64>) {
+        if !offsets.is_empty() {
+            self.0.entry(topic.to_owned()).or_default().insert((partition, offsets.start), offsets.end);
+        }
+    }
+
+    pub fn contains(&self, topic: &str, partition: u32, offset: u64) -> bool {
+        let before = self.0.get(topic).and_then(|ranges| ranges.range(..=(partition, offset)).next_back());
+        before.is_some_and(|((own, _), end)| *own == partition && offset < *end)
+    }
+
+    /// The parts of a range that are in the set, and the others.
+    pub fn divide(&self, jobs: &JobRange) -> [Vec<JobRange>; 2] {
+        let (mut inside, mut outside, mut next) = (Vec::new(), Vec::new(), jobs.first);
+        if let Some(ranges) = self.0.get(&jobs.topic) {
+            let before = ranges.range((jobs.partition, 0)..(jobs.partition, jobs.first)).next_back();
+            for ((_, first), end) in
+                before.into_iter().chain(ranges.range((jobs.partition, jobs.first)..(jobs.partition, jobs.end)))
+            {
+                let part = next.max(*first)..jobs.end.min(*end);
+                if !part.is_empty() {
+                    outside.push(next..part.start);
+                    next = part.end;
+                    inside.push(part);
+                }
+            }
+        }
+        outside.push(next..jobs.end);
+        [inside, outside].map(|parts| parts.into_iter().filter(|it| !it.is_empty()).map(|it| part(jobs, it)).collect())
+    }
+
+    /// The same for letters, by their jobs.
+    pub fn divide_letters(&self, range: &LetterRange) -> [Vec<LetterRange>; 2] {
+        let Some((letters, jobs)) = range.letters.as_ref().zip(range.jobs.as_ref()) else { return Default::default() };
+        let letter_of = |job: u64| letters.first + (job - jobs.first);
+        let with_letters = |own: JobRange| pair(part(letters, letter_of(own.first)..letter_of(own.end)), Some(own));
+        self.divide(jobs).map(|parts| parts.into_iter().map(with_letters).collect())
+    }
+}
+
+pub fn part(whole: &JobRange, offsets: Range<u64>) -> JobRange {
+    JobRange { first: offsets.start, end: offsets.end, ..whole.clone() }
+}
+
+pub fn pair(letters: JobRange, jobs: Option<JobRange>) -> LetterRange {
+    message!(LetterRange { letters: Some(letters), jobs: jobs })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_range_is_divided_by_the_offsets_of_its_own_partition() {
+        let mut set = Offsets::default();
+        [(0, 0..3), (0, 5..6), (0, 9..20), (1, 0..99)]
+            .into_iter()
+            .for_each(|(partition, it)| set.insert("t", partition, it));
+        let jobs = JobRange { topic: "t".into(), first: 2, end: 10, ..JobRange::default() };
+        let letters = |parts: Vec<LetterRange>| {
+            Vec::from_iter(parts.into_iter().filter_map(|it| it.letters).map(|it| it.first..it.end))
+        };
+        let divided = set.divide_letters(&pair(part(&jobs, 102..110), Some(jobs.clone())));
+        assert_eq!(divided.map(letters), [vec![102..103, 105..106, 109..110], vec![103..105, 106..109]]);
+        assert!(set.contains("t", 0, 5) && !set.contains("t", 0, 6) && !set.contains("t", 2, 0));
+    }
+}

@@ -1,0 +1,167 @@
+//! The dead jobs that have letters, and the reasons of deaths.
+
+use super::*;
+use crate::queue::{JobState, LetterChange, LetterPage, LetterRange};
+use dlog_core::queue::settings::REMEMBERS;
+
+/// Letters, and their first job.
+type Waits = (Range<u64>, Option<u64>);
+
+fn letters(offsets: Range<u64>) -> Span {
+    Span { topic: 77, index: 0, first: offsets.start, end: offsets.end }
+}
+
+fn change(change: LetterChange, offsets: Range<u64>) -> Asked {
+    Asked::ChangeLetters {
+        queue: "q".into(),
+        change,
+        ranges: vec![LetterRange { letters: letters(offsets), jobs: None }],
+    }
+}
+
+impl World {
+    fn with_letters(remembers: &str) -> World {
+        let mut world = World::with_queue(&[(DEAD_LETTER, "failed"), (REMEMBERS, remembers), (MAX_LOCKED, "10000")]);
+        world.coordinator.allow_dead_jobs();
+        world.coordinator.allow_letters();
+        world
+    }
+
+    /// Rejects jobs, and returns the result that puts their letters at this offset.
+    fn reject_into(&mut self, jobs: Range<u64>, first: u64) -> Asked {
+        self.pass(1);
+        self.exchange(settle(1, jobs.clone(), Verdict::Reject));
+        let Some(Message::Bury(burial)) = self.messages.pop() else { panic!("no burial") };
+        let copied = jobs.end - jobs.start;
+        let buried = Buried {
+            below: jobs.end,
+            copied,
+            log_start: 0,
+            letters: Some(letters(first..first + copied)),
+            jobs: vec![span(jobs)],
+        };
+        Asked::Buried { queue: "q".into(), partition: PARTITION, id: burial.id, result: Ok(buried) }
+    }
+
+    fn bury_at(&mut self, jobs: Range<u64>, first: u64) {
+        let result = self.reject_into(jobs, first);
+        self.tell(result).expect("it exists");
+    }
+
+    fn page(&mut self) -> LetterPage {
+        let Ok(Told::Letters(page)) = self.tell(Asked::Letters { queue: "q".into(), from: None }) else {
+            panic!("no page")
+        };
+        page
+    }
+
+    /// The ranges, and the tail.
+    fn waiting(&mut self) -> (Vec<Waits>, u64) {
+        let page = self.page();
+        let ranges = page.ranges.iter().map(|it| (it.letters.offsets(), it.jobs.map(|jobs| jobs.first))).collect();
+        (ranges, page.tails.values().sum())
+    }
+
+    fn changed(&mut self, asked: Asked) -> u64 {
+        let Ok(Told::ChangedLetters(parts)) = self.tell(asked) else { panic!("no answer") };
+        parts.iter().map(|it| it.letters.end - it.letters.first).sum()
+    }
+
+    fn without_letters(&mut self) -> Vec<u64> {
+        let asked = Asked::Jobs { queue: "q".into(), state: JobState::Dead, from: (PARTITION, 0) };
+        let Ok(Told::Jobs(page)) = self.tell(asked) else { panic!("no page") };
+        page.jobs.iter().flat_map(|jobs| jobs.span.offsets()).collect()
+    }
+}
+
+#[test]
+fn are_retried_in_place_once_and_are_kept_without_their_letters() {
+    let mut world = World::with_letters("true");
+    world.exchange(take(1, 9, 0..9));
+    world.bury_at(0..3, 10);
+    world.bury_at(5..7, 20);
+    world.exchange(settle(1, 0..9, Verdict::Accept));
+    assert_eq!(world.waiting(), (vec![(0..10, None), (10..13, Some(0)), (20..22, Some(5))], 22));
+    assert_eq!((world.without_letters(), world.progress().start), (vec![], 9));
+
+    assert_eq!([0; 2].map(|_| world.changed(change(LetterChange::Retry, 11..21))), [3, 0]);
+    assert_eq!(locks(&world.exchange(take(2, 9, 0..9))), [(1..3, 1), (5..6, 1)]);
+    world.changed(change(LetterChange::Expire, 0..11));
+    world.fail_over();
+    assert_eq!((world.waiting().0, world.without_letters()), (vec![(21..22, Some(6))], vec![0]));
+
+    world.exchange(settle(2, 0..9, Verdict::Accept));
+    let back = vec![(PARTITION, CommittedOffset { offset: 6, ..CommittedOffset::default() })];
+    world.tell(Asked::Seek { queue: "q".into(), topics: BTreeSet::new(), positions: back }).expect("it is idle");
+    assert_eq!(world.waiting(), (vec![], 22));
+    world.answer_to(Request::Delete { group: "q".into(), keeps_settings: false }).expect("nothing is locked");
+    assert!(world.state.0.is_empty(), "{:?}", world.state.0);
+}
+
+#[test]
+fn that_are_not_remembered_wait_until_one_claim_has_settled_them() {
+    let mut world = World::with_letters("false");
+    world.exchange(take(1, 9, 0..9));
+    world.bury_at(0..3, 0);
+    assert_eq!(world.waiting(), (vec![], 0));
+    assert_eq!([0; 2].map(|_| world.changed(change(LetterChange::Claim, 1..2))), [1, 0]);
+    world.changed(change(LetterChange::Release, 0..3));
+    assert_eq!(world.changed(change(LetterChange::Claim, 1..2)), 1);
+    world.changed(change(LetterChange::Settle, 1..2));
+    assert_eq!((world.waiting(), world.changed(change(LetterChange::Claim, 1..2))), ((vec![(0..1, None)], 2), 0));
+}
+
+#[test]
+fn only_the_newest_thousand_keep_their_reasons() {
+    let mut world = World::with_letters("true");
+    world.exchange(take(1, 1_000, 0..2_000));
+    world.exchange(take(1, 1_000, 0..2_000));
+    let reject =
+        |at| Settlement { reason: format!("job {at}"), ..Settlement::new(span(at..at + 1), 1, Verdict::Reject) };
+    world.exchange(Exchange {
+        queue: "q".into(),
+        settlements: (0..1_500).map(reject).collect(),
+        ..Exchange::default()
+    });
+    world.fail_over();
+    let deaths = world.page().deaths;
+    assert_eq!(
+        (deaths.len(), deaths[0].reason.as_str(), deaths[999].jobs.first, deaths[0].deliveries),
+        (1_000, "job 1499", 500, 1)
+    );
+}
+
+#[test]
+fn no_prefix_of_a_step_loses_one_or_has_it_twice() {
+    let mut world = World::with_letters("true");
+    world.exchange(take(1, 8, 0..8));
+    let buried = world.reject_into(0..8, 4);
+    for asked in [
+        buried,
+        change(LetterChange::Retry, 6..8),
+        change(LetterChange::Expire, 0..5),
+        change(LetterChange::Retry, 0..11),
+    ] {
+        let mut outcome = Outcome::default();
+        world.coordinator.take(
+            world.now,
+            &world.state,
+            Request::Queue(Box::new(asked)),
+            Waiting(0, Rc::default()),
+            &mut outcome,
+        );
+        world.coordinator.finish(world.now, &mut outcome);
+        assert!(!outcome.changes.is_empty());
+        for change in outcome.changes {
+            world.keep(Outcome { changes: vec![change], ..Outcome::default() });
+            let mut next = World { state: Map(world.state.0.clone()), now: world.now, ..World::new() };
+            next.fail_over();
+            let mut jobs = Vec::from_iter(next.page().ranges.iter().flat_map(|it| it.jobs).flat_map(|it| it.offsets()));
+            jobs.extend(next.without_letters());
+            jobs.extend(next.bury_all());
+            jobs.extend(locks(&next.exchange(take(9, 99, 0..8))).into_iter().flat_map(|(offsets, _)| offsets));
+            jobs.sort_unstable();
+            assert_eq!(jobs, Vec::from_iter(0..8));
+        }
+    }
+}

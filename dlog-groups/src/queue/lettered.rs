@@ -1,0 +1,163 @@
+//! What a queue does with the dead jobs that have letters.
+
+use super::exchange::{Buried, Span};
+use super::request::{LetterChange, LetterPage, LetterRange};
+use super::{PAGE_RANGES_MAX, Queue, Turn};
+use crate::message::{Fate, Message};
+use crate::request::Partition;
+use dlog_core::TopicId;
+use std::time::Duration;
+
+/// How long a letter is left to the retry that has claimed it. A new coordinator knows no claims.
+const CLAIM_LASTS: Duration = Duration::from_secs(60);
+const CLAIMS_MAX: usize = 100_000;
+
+impl Queue {
+    /// Comes before the jobs stop dying, so that no prefix of the step loses one.
+    pub(super) fn note_letters(&mut self, turn: &mut Turn<'_>, Buried { letters, jobs, .. }: &Buried) {
+        let Some(letters) = letters.filter(|_| self.stores_letters) else { return };
+        if !(self.definition.settings.remembers && self.keeps_dead()) {
+            return self.letters.pass(turn.changes, letters);
+        }
+        let mut first = letters.first;
+        for jobs in jobs {
+            let end = first + (jobs.end - jobs.first);
+            self.letters.remember(
+                turn.changes,
+                LetterRange { letters: Span { first, end, ..letters }, jobs: Some(*jobs) },
+                false,
+            );
+            first = end;
+        }
+    }
+
+    pub(crate) fn list_letters(&self, from: Option<(Partition, u64)>) -> LetterPage {
+        let mut all = self.letters.from(from.unwrap_or((Span::default().partition(), 0)));
+        let ranges = all.by_ref().take(PAGE_RANGES_MAX).collect();
+        let mut page = LetterPage { ranges, next: all.next().map(|range| range.letters), ..LetterPage::default() };
+        if from.is_none() {
+            page.tails = self.letters.tails.iter().map(|(partition, tail)| (*partition, tail.first)).collect();
+            page.deaths = self.deaths.0.values().rev().cloned().collect();
+        }
+        page
+    }
+
+    /// Returns the parts that have changed.
+    pub(crate) fn change_letters(
+        &mut self,
+        turn: &mut Turn<'_>,
+        change: LetterChange,
+        given: &[LetterRange],
+    ) -> Vec<LetterRange> {
+        let now = turn.now.monotonic;
+        self.claims.retain(|_, until| now < *until);
+        let mut changed = Vec::new();
+        for range in given {
+            match change {
+                LetterChange::Retry => changed.extend(self.retry_in_place(turn, range.letters)),
+                LetterChange::Settle => changed.extend(self.letters.settle(turn.changes, range.letters)),
+                LetterChange::Claim if self.may_claim(range) => {
+                    self.claims.insert(range.letters, now.plus(CLAIM_LASTS));
+                    changed.push(*range);
+                }
+                LetterChange::Restore if self.keeps_dead() => {
+                    self.letters.remember(turn.changes, *range, true);
+                    changed.push(*range);
+                }
+                LetterChange::Expire => self.expire_letters(turn, range.letters),
+                LetterChange::Claim | LetterChange::Release | LetterChange::Restore => {}
+            }
+            if matches!(change, LetterChange::Settle | LetterChange::Release) {
+                let of = |first| Span { first, end: 0, ..range.letters };
+                let ended =
+                    Vec::from_iter(self.claims.range(of(range.letters.first)..of(range.letters.end)).map(|it| *it.0));
+                ended.iter().for_each(|letter| _ = self.claims.remove(letter));
+            }
+        }
+        if change == LetterChange::Restore {
+            self.forget_revived(turn);
+        }
+        changed
+    }
+
+    /// The letter of a job that is still dying will be noted in a moment.
+    fn may_claim(&self, LetterRange { letters, jobs }: &LetterRange) -> bool {
+        let is_dying = |jobs: Span| self.ledgers.get(&jobs.partition()).is_some_and(|it| it.is_dying(jobs.offsets()));
+        let is_free = self.claims.len() < CLAIMS_MAX && !self.claims.contains_key(letters);
+        is_free && self.letters.waits(*letters) && !jobs.is_some_and(is_dying)
+    }
+
+    fn retry_in_place(&mut self, turn: &mut Turn<'_>, letters: Span) -> Vec<LetterRange> {
+        let mut parts = self.letters.within(letters);
+        parts.retain(|part| part.jobs.is_some_and(|jobs| self.ledgers.contains_key(&jobs.partition())));
+        for (letters, jobs) in parts.iter().filter_map(|part| Some((part.letters, part.jobs?))) {
+            self.with(turn, jobs.partition(), |ledger, step| ledger.revive(step, jobs.offsets()));
+            self.letters.settle(turn.changes, letters);
+        }
+        parts
+    }
+
+    /// Settles the letters of jobs that are unfinished again, or are kept without a letter. That follows a
+    /// seek, a restore, and a step of which only a prefix was committed.
+    pub(crate) fn forget_revived(&mut self, turn: &mut Turn<'_>) {
+        let mut revived = Vec::new();
+        for LetterRange { letters, jobs } in self.letters.from((Span::default().partition(), 0)) {
+            let Some((jobs, ledger)) = jobs.and_then(|jobs| Some((jobs, self.ledgers.get(&jobs.partition())?))) else {
+                continue;
+            };
+            let letter_of = |job: u64| letters.first + (job - jobs.first);
+            revived.extend(
+                ledger
+                    .known(jobs.offsets())
+                    .map(|it| Span::new(letters.partition(), letter_of(it.start)..letter_of(it.end))),
+            );
+        }
+        revived.into_iter().for_each(|letters| drop(self.letters.settle(turn.changes, letters)));
+    }
+
+    /// For topics that are taken out of the queue.
+    pub(crate) fn forget_letters_of(&mut self, turn: &mut Turn<'_>, goes: impl Fn(TopicId) -> bool) {
+        let all = self.letters.from((Span::default().partition(), 0));
+        let theirs = Vec::from_iter(all.filter(|range| range.jobs.is_some_and(|jobs| goes(TopicId(jobs.topic)))));
+        theirs.into_iter().for_each(|range| drop(self.letters.settle(turn.changes, range.letters)));
+    }
+
+    /// The jobs of deleted letters are kept as those that never had any.
+    fn expire_letters(&mut self, turn: &mut Turn<'_>, deleted: Span) {
+        for LetterRange { letters, jobs } in self.letters.within(deleted) {
+            match jobs {
+                Some(jobs) if self.ledgers.contains_key(&jobs.partition()) => {
+                    self.with(turn, jobs.partition(), |ledger, step| ledger.keep_finished(step, jobs.offsets()));
+                }
+                Some(span) => self.drop_without_topic(turn, span),
+                None => {}
+            }
+            self.letters.settle(turn.changes, letters);
+        }
+    }
+
+    /// Any partition can count them, since only the sum is shown.
+    fn drop_without_topic(&mut self, turn: &mut Turn<'_>, span: Span) {
+        if let Some(partition) = self.ledgers.keys().next_back().copied() {
+            self.with(turn, partition, |ledger, step| ledger.count_dropped(step, span.end - span.first));
+        }
+        let fate = Fate::Dead { reason: "their topic and their letters were deleted".to_owned(), is_kept: false };
+        turn.messages.push(Message::GivenUp { queue: self.name.clone(), span, fate });
+    }
+
+    /// For dead-letter topics that were deleted.
+    pub(crate) fn expire_letter_topics(&mut self, turn: &mut Turn<'_>, goes: impl Fn(TopicId) -> bool) {
+        for partition in Vec::from_iter(self.letters.tails.keys().copied().filter(|(topic, _)| goes(*topic))) {
+            self.expire_letters(turn, Span::new(partition, 0..u64::MAX));
+            self.letters.drop_tail(turn.changes, partition);
+        }
+    }
+
+    /// The offset of the first range in each partition that has any.
+    pub(super) fn first_letters(&self) -> Vec<(Partition, u64)> {
+        let first = |partition: &Partition| {
+            self.letters.from((*partition, 0)).next().filter(|it| it.letters.partition() == *partition)
+        };
+        self.letters.tails.keys().filter_map(first).map(|it| (it.letters.partition(), it.letters.first)).collect()
+    }
+}

@@ -1,0 +1,79 @@
+//! Lists, retries and discards the jobs of a queue. The JSON is that of `dlog queue`.
+
+use super::problem::Problem;
+use super::response::{HttpResponse, HttpResult};
+use super::routes::Call;
+use dlog_client::v1::JobState;
+use dlog_core::limits::KIB;
+use dlog_format::jobs::{self, Change, Jobs, Known, Report};
+use dlog_format::show::queue::ListedJobJson;
+use serde::Serialize;
+use std::time::Instant;
+use utoipa::ToSchema;
+
+pub const STATES: &[&str] = &["dead", "delayed", "locked", "dying"];
+pub const LIMIT_MAX: u32 = 200;
+pub const VALUE_BYTES_MAX: u32 = 16 * KIB as u32;
+
+#[derive(Serialize, ToSchema)]
+#[schema(as = JobList)]
+pub struct JobListJson<'a> {
+    jobs: Vec<ListedJobJson<'a>>,
+    /// Whether there is a further page
+    more: bool,
+    /// Whether jobs may be missing, since the caller may not read their topics or their letters
+    incomplete: bool,
+}
+
+pub async fn list(mut call: Call) -> HttpResult {
+    let queue = call.name_in_path_or_query("queue")?;
+    let state = match call.query.choice("state", STATES)? {
+        "delayed" => JobState::Delayed,
+        "locked" => JobState::Locked,
+        "dying" => JobState::Dying,
+        _ => JobState::Dead,
+    };
+    let skip = u64::from(call.query.number("skip", 0..=u32::MAX)?.unwrap_or(0));
+    let limit = call.query.number("limit", 1..=LIMIT_MAX)?.unwrap_or(50);
+    let value_max = call.query.number("value_max", 0..=VALUE_BYTES_MAX)?.unwrap_or(KIB as u32);
+    call.query.end()?;
+    let known = Known::find(&call.admin(), &queue, state, skip + u64::from(limit) + 1).await?;
+    let (hidden, mut all) = (known.hidden, Jobs::new(&call.caller.client, known));
+    all.skip(skip).await?;
+    let page = all.page(limit as usize, Some(value_max as usize)).await?;
+    let more = all.next().await?.is_some();
+    let (jobs, incomplete) = (page.iter().map(ListedJobJson::new).collect(), hidden > 0 || all.has_forbidden_letters);
+    Ok(HttpResponse::json(&JobListJson { jobs, more, incomplete }))
+}
+
+pub async fn retry(mut call: Call) -> HttpResult {
+    let overwrites = call.query.switch("overwrite")?;
+    change(call, false, overwrites).await
+}
+
+pub async fn discard(call: Call) -> HttpResult {
+    change(call, true, false).await
+}
+
+async fn change(mut call: Call, discards: bool, overwrites: bool) -> HttpResult {
+    let queue = call.name_in_path_or_query("queue")?;
+    let chosen: Result<Vec<_>, _> = call.query.all("job").iter().map(|text| jobs::place(text)).collect();
+    let chosen = chosen.map_err(|why| Problem::invalid(format!("job: {why}")))?;
+    let (is_all, is_dry_run) = (call.query.switch("all")?, call.query.switch("dry_run")?);
+    call.end_without_body().await?;
+    if is_all != chosen.is_empty() {
+        return Err(Problem::invalid("give either all=true, or job=TOPIC:PARTITION:OFFSET"));
+    }
+    // Letters that are on their way have to be settled before the timeout.
+    let end = Instant::now() + call.timeout / 3;
+    let is_stopped = &|| Instant::now() > end;
+    let (client, jobs) = (&call.caller.client, (!is_all).then_some(&chosen[..]));
+    let mut report = Report::default();
+    match (Change { client, queue: &queue, jobs, discards, is_dry_run, overwrites, is_stopped }).run(&mut report).await
+    {
+        Err(error) if report.count() == 0 => return Err(error.into()),
+        Err(error) => report.problems.push(error.to_string()),
+        Ok(()) => {}
+    }
+    Ok(HttpResponse::json(&report))
+}

@@ -1,0 +1,104 @@
+//! The calls of work queues.
+
+use crate::jobs::{JobListJson, LIMIT_MAX, STATES, VALUE_BYTES_MAX};
+use crate::openapi::Operation;
+use crate::openapi::parameters::{
+    choice, contains, dry_run, listing, number, query, required_text, string, switch, text,
+};
+use crate::queues::{ChangeJson, JobsJson, ReceiptsJson};
+use dlog_format::jobs::Report;
+use dlog_format::show::queue::{QueueJson, ResultsJson};
+use utoipa::openapi::Array;
+
+fn by_query(call: Operation) -> Operation {
+    call.common([required_text("name", "The name of the queue", "thumbnails")])
+}
+
+pub fn list_queues(call: Operation) -> Operation {
+    let [prefix, after, limit, _] = listing();
+    call.summary("Work queues with their counts")
+        .common([prefix, after, limit])
+        .parameters([contains()])
+        .returns_page::<QueueJson>()
+}
+
+pub fn describe_queue(call: Operation) -> Operation {
+    call.summary("One work queue: settings, and its jobs by state").returns::<QueueJson>()
+}
+
+pub fn describe_queue_by_query(call: Operation) -> Operation {
+    by_query(call).summary("One work queue, also if its name has a slash or is . or ..").returns::<QueueJson>()
+}
+
+pub fn put_queue(call: Operation) -> Operation {
+    call.summary("Create a work queue, or add topics and change settings")
+        .accepts::<ChangeJson>()
+        .returns::<QueueJson>()
+}
+
+pub fn take_jobs(call: Operation) -> Operation {
+    call.summary("Lock jobs; it answers as soon as it has any")
+        .parameters([
+            number("count", 1, Some(dlog_core::queue::JOBS_MAX), "The most jobs; 1 by default"),
+            text("max_wait", "How long to wait if there is none, like 5s; at most 20s"),
+        ])
+        .returns::<JobsJson>()
+}
+
+fn settles(call: Operation, summary: &'static str) -> Operation {
+    call.summary(summary).accepts::<ReceiptsJson>().returns::<ResultsJson>()
+}
+
+pub fn accept_jobs(call: Operation) -> Operation {
+    settles(call, "Finish jobs, so that they never come again; after 504 it can be repeated")
+}
+
+pub fn release_jobs(call: Operation) -> Operation {
+    settles(call, "Unlock jobs, so that they come again")
+        .parameters([text("delay", "Instead of the queue's retry delay, like 10m; at most 7d")])
+}
+
+pub fn reject_jobs(call: Operation) -> Operation {
+    settles(call, "Declare jobs dead").parameters([text("reason", "Why they are dead; at most 256 bytes")])
+}
+
+pub fn renew_jobs(call: Operation) -> Operation {
+    settles(call, "Start the locks of jobs again")
+}
+
+pub fn list_jobs(call: Operation) -> Operation {
+    call.summary("A page of the jobs in one state, with their records and reasons")
+        .parameters([
+            choice("state", STATES, "dead by default"),
+            number("skip", 0, Some(u32::MAX), "The number of jobs to skip"),
+            number("limit", 1, Some(LIMIT_MAX), "The maximum number of jobs; 50 by default"),
+            number("value_max", 0, Some(VALUE_BYTES_MAX), "Truncate values to this many bytes; 1024 by default"),
+        ])
+        .returns::<JobListJson>()
+}
+
+fn changes_dead_jobs(call: Operation, summary: &'static str) -> Operation {
+    let job = query("job", "TOPIC:PARTITION:OFFSET of a dead job", Array::new(string()));
+    call.summary(summary).common([dry_run(), switch("all", "All dead jobs, in place of job"), job]).returns::<Report>()
+}
+
+pub fn retry_jobs(call: Operation) -> Operation {
+    changes_dead_jobs(call, "Redeliver dead jobs; see problems and interrupted in the answer")
+        .parameters([switch("overwrite", "Also send letters back to compacted topics")])
+}
+
+pub fn discard_jobs(call: Operation) -> Operation {
+    changes_dead_jobs(call, "Give up dead jobs; see problems and interrupted in the answer")
+}
+
+pub fn list_jobs_by_query(call: Operation) -> Operation {
+    list_jobs(by_query(call))
+}
+
+pub fn retry_jobs_by_query(call: Operation) -> Operation {
+    retry_jobs(by_query(call))
+}
+
+pub fn discard_jobs_by_query(call: Operation) -> Operation {
+    discard_jobs(by_query(call))
+}

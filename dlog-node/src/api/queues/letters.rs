@@ -1,0 +1,244 @@
+//! Lists and changes the dead jobs that have letters. Any node forwards these calls to the coordinator's.
+
+use super::QueueApi;
+use super::configure::hide_topics;
+use super::jobs::{range, span};
+use crate::api::groups::finding::catalogue_for;
+use crate::api::groups::{forwarded, unexpected};
+use crate::api::lookup;
+use crate::auth::{Caller, Operation};
+use crate::base::clock::wall_clock;
+use crate::base::errors::invalid_argument;
+use crate::cluster::audit;
+use crate::cluster::queues::survey;
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::queue::progress_of;
+use dlog_core::text::quote;
+use dlog_core::{Offset, TopicId};
+use dlog_groups::queue::exchange::Span;
+use dlog_groups::queue::{Answer, Death, LetterChange, LetterRange, PAGE_RANGES_MAX, Request};
+use dlog_protocol::v1::{self, JobRange};
+use dlog_protocol::{TopicRef, message};
+use dlog_replication::level::LEVEL_OF_LETTERS;
+use std::collections::BTreeSet;
+
+pub(super) fn before_upgrade() -> ErrorDetail {
+    let text = "queues remember the jobs of their letters once all nodes run version 0.7; then run `dlog cluster finish-upgrade`";
+    ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text)
+}
+
+impl QueueApi {
+    async fn check_has_letters(&self, queue: &str) -> Result<(), ErrorDetail> {
+        if !self.groups.metadata().has_level(LEVEL_OF_LETTERS).await? {
+            return Err(before_upgrade());
+        }
+        self.check_may_exist(queue).await
+    }
+
+    /// As [`QueueApi::describe`], with the counts of dead jobs.
+    ///
+    /// # Errors
+    /// The same, and `unsupported`.
+    pub async fn describe_details(
+        &self,
+        caller: &Caller,
+        request: v1::DescribeQueueRequest,
+    ) -> Result<v1::QueueDetails, ErrorDetail> {
+        self.groups.check(caller, Operation::Describe, &request.queue, [])?;
+        self.check_has_letters(&request.queue).await?;
+        let mut details = match self.groups.other_node(&request.queue).await? {
+            Some(node) => {
+                let peers = &self.context().peers;
+                forwarded(peers.dead_jobs(node)?.describe(peers.request(request)).await)?
+            }
+            None => self.details_here(request.queue).await?,
+        };
+        hide_topics(caller, details.described.get_or_insert_default());
+        Ok(details)
+    }
+
+    async fn details_here(&self, queue: String) -> Result<v1::QueueDetails, ErrorDetail> {
+        let Answer::Status(status) = self.ask(Request::Status { queue: queue.clone() }).await? else {
+            return Err(unexpected());
+        };
+        catalogue_for(self.context(), self.groups.metadata(), &queue, |_| true).await?;
+        let measured = survey(self.context(), vec![(queue, status)]).await.pop().ok_or_else(unexpected)?;
+        Ok(message!(QueueDetails {
+            dead_waiting: measured.kept,
+            died: measured.died,
+            oldest_ready_ms: measured.ready_since_ms.map(|since| wall_clock().0.saturating_sub(since).max(0) as u64),
+            described: Some(measured.described),
+        }))
+    }
+
+    /// A page of the letters that may wait, without the jobs of topics that the caller may not see.
+    ///
+    /// # Errors
+    /// As [`QueueApi::list_jobs`].
+    pub async fn list_letters(
+        &self,
+        caller: &Caller,
+        request: v1::ListLettersRequest,
+    ) -> Result<v1::ListLettersResponse, ErrorDetail> {
+        self.groups.check(caller, Operation::Describe, &request.queue, [])?;
+        self.check_has_letters(&request.queue).await?;
+        if self.groups.passes_on() && request.from.is_none() {
+            self.settle_old_progress(&request.queue).await?;
+        }
+        let mut page = match self.groups.other_node(&request.queue).await? {
+            Some(node) => {
+                let peers = &self.context().peers;
+                forwarded(peers.dead_jobs(node)?.list_letters(peers.request(request)).await)?
+            }
+            None => self.letters_here(request).await?,
+        };
+        let is_hidden = |jobs: &Option<JobRange>| {
+            jobs.as_ref().is_some_and(|it| !it.topic.is_empty() && !caller.sees_topic(&it.topic))
+        };
+        let hidden = page.ranges.extract_if(.., |range| is_hidden(&range.jobs)).filter_map(|range| range.jobs);
+        page.hidden += hidden.map(|jobs| jobs.end - jobs.first).sum::<u64>();
+        page.deaths.retain(|death| !is_hidden(&death.jobs));
+        Ok(page)
+    }
+
+    /// The command of version 0.6 notes in a second queue how far it has sent letters back.
+    async fn settle_old_progress(&self, queue: &str) -> Result<(), ErrorDetail> {
+        let partitions = match self
+            .describe_all(v1::DescribeQueueRequest { queue: progress_of(queue), definition_only: false })
+            .await
+        {
+            Err(error)
+                if matches!(
+                    error.code,
+                    ErrorCode::UnknownGroup | ErrorCode::GroupInUse | ErrorCode::InvalidArgument
+                ) =>
+            {
+                return Ok(());
+            }
+            described => described?.partitions,
+        };
+        let catalogue = self.context().catalogue();
+        let sent = partitions.iter().filter(|it| it.start > 0).filter_map(|it| {
+            let topic_id = catalogue.topic_by_name(&it.topic)?.topic.0;
+            let letters = JobRange { topic_id, partition: it.partition, end: it.start, ..JobRange::default() };
+            Some(message!(LetterRange { letters: Some(letters) }))
+        });
+        let change = v1::LetterChange::Sent.into();
+        let request =
+            message!(ChangeLettersRequest { queue: queue.to_owned(), change: change, ranges: sent.collect() });
+        self.carry_out_letters(request, LetterChange::Settle).await.map(drop)
+    }
+
+    async fn letters_here(&self, request: v1::ListLettersRequest) -> Result<v1::ListLettersResponse, ErrorDetail> {
+        let (queue, from) = (request.queue, request.from.map(|from| (span(&from).partition(), from.first)));
+        let catalogue = catalogue_for(self.context(), self.groups.metadata(), &queue, |_| false).await?;
+        let Answer::Defined(defined) = self.ask(Request::Define { queue: queue.clone() }).await? else {
+            return Err(unexpected());
+        };
+        let Answer::Letters(mut page) = self.ask(Request::Letters { queue, from }).await? else {
+            return Err(unexpected());
+        };
+        let topic = defined.settings.dead_letter.and_then(|name| catalogue.topic_by_name(name.as_str()));
+        for topic in topic.iter().filter(|_| from.is_none()) {
+            catalogue
+                .partitions_of(topic.topic)
+                .for_each(|it| _ = page.tails.entry((topic.topic, it.index)).or_insert(0));
+        }
+        let named = |span: Span| {
+            let topic = catalogue.topic(TopicId(span.topic)).map(|topic| topic.name.to_string());
+            JobRange { topic: topic.unwrap_or_default(), ..range(span) }
+        };
+        let letters =
+            |it: LetterRange| message!(LetterRange { letters: Some(named(it.letters)), jobs: it.jobs.map(named) });
+        let death = |Death { jobs, deliveries, reason, at_ms }| {
+            message!(Death {
+                jobs: Some(JobRange { deliveries: Some(deliveries), ..named(jobs) }),
+                reason: reason,
+                at_ms: at_ms
+            })
+        };
+        Ok(message!(ListLettersResponse {
+            ranges: page.ranges.into_iter().map(letters).collect(),
+            next: page.next.map(range),
+            tails: page.tails.into_iter().map(|(at, first)| named(Span::new(at, first..Offset::MAX.0))).collect(),
+            deaths: page.deaths.into_iter().map(death).collect(),
+        }))
+    }
+
+    /// A worker may retry, and so also send letters back.
+    ///
+    /// # Errors
+    /// As [`QueueApi::change_dead_jobs`].
+    pub async fn change_letters(
+        &self,
+        caller: &Caller,
+        request: v1::ChangeLettersRequest,
+    ) -> Result<v1::ChangeLettersResponse, ErrorDetail> {
+        let (change, operation, verb) = match request.change() {
+            v1::LetterChange::Retry => (LetterChange::Retry, Operation::Read, Some("retry")),
+            v1::LetterChange::Discard => (LetterChange::Settle, Operation::AlterConfigs, Some("discard")),
+            v1::LetterChange::Restore => (LetterChange::Restore, Operation::AlterConfigs, Some("restore")),
+            v1::LetterChange::Claim => (LetterChange::Claim, Operation::Read, None),
+            v1::LetterChange::Sent => (LetterChange::Settle, Operation::Read, None),
+            v1::LetterChange::Release => (LetterChange::Release, Operation::Read, None),
+            _ => return Err(invalid_argument("the change is missing or unknown")),
+        };
+        self.groups.check(caller, operation, &request.queue, [])?;
+        if request.ranges.len() > PAGE_RANGES_MAX || !request.ranges.iter().all(|range| is_valid(range, change)) {
+            return Err(invalid_argument(format!(
+                "give {PAGE_RANGES_MAX} ranges of letters at most, each with as many jobs or none"
+            )));
+        }
+        self.check_topics_of(caller, &request.ranges)?;
+        self.check_has_letters(&request.queue).await?;
+        let jobs = request.ranges.iter().filter_map(|range| range.jobs.as_ref());
+        let count = jobs.fold(0, |sum: u64, jobs| sum.saturating_add(jobs.end - jobs.first));
+        let what = if count > 0 { format!("{count} dead jobs") } else { "dead letters".to_owned() };
+        let what = verb
+            .filter(|_| self.groups.passes_on())
+            .map(|verb| format!("{verb} {what} of queue {}", quote(&request.queue)));
+        let carry_out = self.carry_out_letters(request, change);
+        // Only remembered jobs are counted.
+        let is_applied: fn(&v1::ChangeLettersResponse) -> bool = if count > 0 { |it| it.changed > 0 } else { |_| true };
+        audit::record(self.context(), caller, what, carry_out, is_applied).await
+    }
+
+    /// The caller must be allowed to read the jobs, or else their letters.
+    fn check_topics_of(&self, caller: &Caller, ranges: &[v1::LetterRange]) -> Result<(), ErrorDetail> {
+        let catalogue = self.context().catalogue();
+        let exists = |range: &&JobRange| !catalogue.was_topic_deleted(TopicId(range.topic_id));
+        let named = ranges.iter().filter_map(|it| it.jobs.iter().chain(&it.letters).find(exists));
+        let mut topics = BTreeSet::from_iter(named.map(|range| TopicId(range.topic_id))).into_iter();
+        topics.try_for_each(|topic| lookup::check_permission(caller, Operation::Read, &catalogue, &TopicRef::Id(topic)))
+    }
+
+    async fn carry_out_letters(
+        &self,
+        request: v1::ChangeLettersRequest,
+        change: LetterChange,
+    ) -> Result<v1::ChangeLettersResponse, ErrorDetail> {
+        if let Some(node) = self.groups.other_node(&request.queue).await? {
+            let peers = &self.context().peers;
+            return forwarded(peers.dead_jobs(node)?.change_letters(peers.request(request)).await);
+        }
+        let given = |it: &v1::LetterRange| {
+            Some(LetterRange { letters: span(it.letters.as_ref()?), jobs: it.jobs.as_ref().map(span) })
+        };
+        let ranges = request.ranges.iter().filter_map(given).collect();
+        let Answer::ChangedLetters(parts) =
+            self.ask(Request::ChangeLetters { queue: request.queue, change, ranges }).await?
+        else {
+            return Err(unexpected());
+        };
+        let claimed = parts.iter().filter(|_| change == LetterChange::Claim).map(|part| range(part.letters));
+        let changed = parts.iter().filter_map(|part| part.jobs).map(|jobs| jobs.end - jobs.first).sum();
+        Ok(message!(ChangeLettersResponse { changed: changed, claimed: claimed.collect() }))
+    }
+}
+
+fn is_valid(range: &v1::LetterRange, change: LetterChange) -> bool {
+    let length = |it: &JobRange| it.end.checked_sub(it.first).filter(|length| *length > 0 && it.end <= Offset::MAX.0);
+    let Some(letters) = range.letters.as_ref().and_then(length) else { return false };
+    let has_jobs = range.jobs.as_ref().is_none_or(|jobs| length(jobs) == Some(letters));
+    has_jobs && (change != LetterChange::Claim || letters == 1)
+}

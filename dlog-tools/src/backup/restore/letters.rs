@@ -1,0 +1,97 @@
+//! Tells a restored queue which of its letters wait. Without that it takes all for waiting, and would
+//! send them back to their topics.
+
+use super::queues::{Plans, restored_ranges};
+use crate::backup::archive::Archive;
+use crate::backup::archive::letters::{LettersFile, Offsets};
+use dlog_client::v1::{DeadJobsChange, JobRange, LetterChange, LetterRange};
+use dlog_client::{Admin, ErrorCode};
+use dlog_core::text::command;
+use dlog_format::out;
+use dlog_protocol::message;
+use std::collections::BTreeMap;
+
+/// A queue that knows of letters already keeps its own knowledge.
+pub async fn restore(
+    admin: &Admin,
+    archive: &Archive,
+    queue: &str,
+    file: &LettersFile,
+    plans: &Plans<'_>,
+) -> anyhow::Result<()> {
+    if file.is_empty() {
+        return Ok(());
+    }
+    match admin.list_letters(queue, None).await {
+        Ok(known) if known.tails.iter().all(|tail| tail.first == 0) => {}
+        Err(error) if !matches!(error.code(), ErrorCode::Unsupported | ErrorCode::GroupInUse) => {
+            return Err(error.into());
+        }
+        _ => return Ok(()),
+    }
+    // A part of a range may be missing in the backup, so each job is looked up alone.
+    let single = |side: usize| {
+        let ranges = file.remembered.iter().map(move |pair| &pair[side]);
+        Vec::from_iter(ranges.flat_map(|it| (it.first..it.end).map(move |at| (it, [at, at + 1]))))
+    };
+    let letters = restored(admin, archive, plans, single(0)).await?;
+    let (mut remembered, mut without_letters) = (Vec::<[JobRange; 2]>::new(), Vec::new());
+    let mut without_records = Vec::<JobRange>::new();
+    for (letter, job) in letters.into_iter().zip(restored(admin, archive, plans, single(1)).await?) {
+        match (letter, job, remembered.last_mut()) {
+            (Some(letter), Some(job), Some([letters, jobs])) if follows(letters, &letter) && follows(jobs, &job) => {
+                (letters.end, jobs.end) = (letter.end, job.end);
+            }
+            (Some(letter), Some(job), _) => remembered.push([letter, job]),
+            (None, Some(job), _) => without_letters.push(job),
+            (Some(letter), None, _) => match without_records.last_mut() {
+                Some(last) if follows(last, &letter) => last.end = letter.end,
+                _ => without_records.push(letter),
+            },
+            (None, None, _) => {}
+        }
+    }
+    let pair = |letters, jobs| -> LetterRange { message!(LetterRange { letters: Some(letters), jobs: jobs }) };
+    admin.change_dead_jobs(queue, DeadJobsChange::Restore, &without_letters).await?;
+    if let count @ 1.. = without_records.iter().map(|it| it.end - it.first).sum::<u64>() {
+        let list = command("dlog queue jobs", &[queue], "--state dead");
+        out::note(format!(
+            "warning: {count} dead jobs have only their letters, so health doesn't count them; `{list}` has them"
+        ));
+    }
+    let remembered = remembered.into_iter().map(|[letters, jobs]| pair(letters, Some(jobs)));
+    let waiting = Vec::from_iter(remembered.chain(without_records.into_iter().map(|letters| pair(letters, None))));
+    admin.change_letters(queue, LetterChange::Restore, &waiting).await?;
+    let settled =
+        restored(admin, archive, plans, file.settled.iter().map(|it| (it, [it.first, it.end])).collect()).await?;
+    let settled = Vec::from_iter(settled.into_iter().flatten().map(|letters| pair(letters, None)));
+    Ok(admin.change_letters(queue, LetterChange::Sent, &settled).await.map(drop)?)
+}
+
+fn follows(last: &JobRange, next: &JobRange) -> bool {
+    (last.topic_id, last.partition, last.end) == (next.topic_id, next.partition, next.first)
+}
+
+/// Where each range of a saved partition is after the restore, if any of its records is.
+async fn restored(
+    admin: &Admin,
+    archive: &Archive,
+    plans: &Plans<'_>,
+    saved: Vec<(&Offsets, [u64; 2])>,
+) -> anyhow::Result<Vec<Option<JobRange>>> {
+    let mut by_partition = BTreeMap::<_, Vec<usize>>::new();
+    for (index, (of, _)) in saved.iter().enumerate() {
+        by_partition.entry((of.topic.as_str(), of.topic_id, of.partition)).or_default().push(index);
+    }
+    let mut all = vec![None; saved.len()];
+    for ((topic, id, partition), indexes) in by_partition {
+        let Some(plan) = plans.get(topic).filter(|plan| plan.topic.id == id) else { continue };
+        let (topic_id, ranges) =
+            (admin.topic_id(&plan.name).await?.0, Vec::from_iter(indexes.iter().map(|it| saved[*it].1)));
+        let ranges = tokio::task::block_in_place(|| restored_ranges(archive, plan, partition, &ranges))?;
+        for (index, [first, end]) in indexes.into_iter().zip(ranges) {
+            all[index] = (first < end).then(|| JobRange { topic_id, partition, first, end, ..JobRange::default() });
+        }
+    }
+    Ok(all)
+}

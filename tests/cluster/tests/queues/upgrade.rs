@@ -1,0 +1,49 @@
+//! The steps of the test of upgrades for dead letters. Version 0.6 notes its retries in a second queue.
+
+use super::{ok, produce, receipts};
+use dlog_cluster_tests::{Cluster, Ran, Verb, wait};
+use std::path::Path;
+
+fn run(cluster: &Cluster, binary: &Path, line: &str) -> Ran {
+    Verb::of(binary, &cluster.servers(), line.split(' ').chain(["--timeout", "60s"])).ok()
+}
+
+fn dead(cluster: &Cluster, binary: &Path) -> Vec<u64> {
+    let jobs = run(cluster, binary, "queue jobs mail --state dead -o json").json_lines();
+    jobs.iter().filter_map(|job| job["offset"].as_u64()).collect()
+}
+
+/// Lets the next job die.
+fn reject(cluster: &Cluster, binary: &Path) {
+    let job = run(cluster, binary, "queue take mail --max-wait 20s").json_lines();
+    run(cluster, binary, &format!("queue reject mail {}", receipts(&job)));
+    let is_copied = || run(cluster, binary, "queue describe mail -o json").json()["dying"] == 0;
+    wait::until("it has its letter", wait::LONG, || is_copied().then_some(()));
+}
+
+/// Afterwards the jobs 0 and 1 were sent back as 3 and 4, and job 2 waits.
+pub fn before(cluster: &Cluster, old: &Path, new: &Path) {
+    run(cluster, old, "topic create mails mails-failed --partitions 1");
+    run(cluster, old, "queue create mail --topic mails --dead-letter mails-failed --lock 1h");
+    produce(cluster, "mails --timeout 60s", 0..3);
+    for binary in [old, new] {
+        reject(cluster, binary);
+        run(cluster, binary, "queue retry mail --dead").expect_says(&["retried 1"]);
+    }
+    reject(cluster, new);
+    assert_eq!([dead(cluster, old), dead(cluster, new)], [[2], [2]]);
+}
+
+pub fn after(cluster: &Cluster, old: &Path, new: &Path) {
+    reject(cluster, new);
+    assert_eq!([dead(cluster, old), dead(cluster, new)], [[2, 3], [3, 2]]);
+    assert!(!ok(cluster, "queue list").text().contains("retried"));
+    // The old command sees each job once, and the queue learns what it has sent.
+    run(cluster, old, "queue retry mail --dead").expect_says(&["retried 2"]);
+    assert!(dead(cluster, new).is_empty());
+    reject(cluster, new);
+    assert_eq!(run(cluster, new, "queue retry mail --dead -o json").json()["in_place"], 1);
+    assert_eq!(run(cluster, new, "queue describe mail -o json").json()["ready"], 3);
+    run(cluster, new, "queue delete mail --yes");
+    cluster.dlog("queue describe mail.retried".split(' ')).run().expect_code(1);
+}

@@ -1,0 +1,130 @@
+"""The console lists, retries and discards dead jobs, and deletes topics, groups and queues."""
+
+import json
+import time
+from urllib.parse import quote
+
+from browser import ENTER, TAB
+from nodes import Nodes, dlog, until
+from web import InBrowser, call
+
+
+class Queues(InBrowser):
+    def setUp(self):
+        super().setUp()
+        self.nodes = Nodes(1)
+        self.addCleanup(self.nodes.stop)
+        self.page = f"http://{self.nodes.servers}/#"
+        self.dlog("topic create mails failed --partitions 1")
+        self.dlog("queue create mail --topic mails --dead-letter failed --lock 1h")
+
+    def dlog(self, line, **more):
+        return dlog(self.nodes.servers, *line.split(), **more)
+
+    def queue(self, path="", body=None):
+        return call(f"http://{self.nodes.servers}/v1/queues/mail{path}", body)[1]
+
+    def reject(self, count, reason):
+        dead = self.queue()["dead_waiting"] + count
+        while count > 0:
+            jobs = self.queue(f"/take?count={min(count, 1000)}&max_wait=5s", {})["jobs"]
+            self.queue(f"/reject?reason={quote(reason)}", {"receipts": [job["receipt"] for job in jobs]})
+            count -= len(jobs)
+        until(lambda: self.queue()["dead_waiting"] == dead, "all have letters")
+
+    def tab_to(self, label):
+        name = "const one = document.activeElement; return one.ariaLabel ?? one.innerText"
+        for _ in range(40):
+            self.browser.keys(TAB)
+            if self.browser.run(name) == label:
+                return self.browser.keys(ENTER)
+        self.fail(f"the keyboard doesn't reach {label}")
+
+    def test_a_warning_leads_to_a_retried_job_by_mouse_and_by_keyboard(self):
+        browser = self.browser
+        jobs = [json.dumps({"to": f"user{n}@example.com", "template": "welcome"}) for n in range(6)]
+        self.dlog("produce mails", stdin="\n".join([*jobs, "<b>bold</b>", "later"]).encode())
+        self.reject(4, "SMTP 550: no such mailbox")
+        self.reject(3, "<i>timeout</i>")
+        browser.open(f"{self.page}/")
+        browser.expect("7 dead jobs")
+        browser.press("mail")
+        browser.expect("no such mailbox", "<b>bold</b>", "<i>timeout</i>", "Dead-letter topic")
+        browser.click("[aria-label='Retry mails / 0 / 6']")
+        browser.expect("This queue alone gets 1 job again")
+        browser.look("retry")
+        browser.press("Retry")
+        browser.expect("Retried 1 job.")
+
+        browser.open(f"{self.page}/")
+        browser.expect("dead jobs")
+        self.tab_to("mail")
+        browser.expect("no such mailbox")
+        self.tab_to("Retry mails / 0 / 5")
+        browser.expect("This queue alone")
+        self.tab_to("Retry")
+        until(lambda: self.queue()["dead_waiting"] == 5, "it is retried")
+        self.assertEqual([job["offset"] for job in self.queue("/take?count=2", {})["jobs"]], [5, 6])
+
+        self.see(f"{self.page}/queues/mail?state=locked", "locked", "<b>bold</b>", "Lock ends in")
+        self.see(f"{self.page}/queues", "queues", "Oldest ready")
+        browser.open(f"{self.page}/topics/failed/records?partition=0&from=0&open=1")
+        browser.expect("Retry it in the queue")
+        self.assertNotIn("Send again", browser.text())
+        browser.wait(lambda: "Retried" not in browser.text(), "the message is gone")
+        self.see(f"{self.page}/queues/mail", "queue", "no such mailbox")
+        browser.press("Discard all")
+        browser.expect("gives up 5 jobs")
+        browser.press("Discard")
+        browser.expect("No job is dead")
+
+    def test_a_hundred_thousand_dead_jobs_come_page_by_page(self):
+        self.dlog("produce mails", stdin=b"".join(b"job %d\n" % n for n in range(100_000)))
+        self.reject(100_000, "down")
+        self.browser.open(f"{self.page}/queues")
+        self.browser.expect("100,000")
+        began = time.monotonic()
+        self.browser.press("mail")
+        self.browser.expect("job 49")
+        print(f"100,000 dead jobs: the page shows after {time.monotonic() - began:.2f} s")
+        self.browser.press("Next page")
+        self.browser.expect("job 99", "51–100")
+        self.browser.press("Retry all")
+        self.browser.expect("100,000 jobs")
+        self.browser.press("Retry")
+        self.browser.expect("Retried 100,000 jobs", "This page has no jobs")
+
+    def delete(self, name, *losses):
+        self.browser.expect(*losses)
+        self.browser.type("dialog [name=name]", "x" + ENTER)
+        self.browser.expect("That is not its name")
+        self.browser.look(f"delete-{name}")
+        self.browser.run("document.querySelector('dialog [name=name]').value = ''")
+        self.browser.type("dialog [name=name]", name + ENTER)
+        self.browser.wait(lambda: not self.browser.count("dialog"), "it is deleted")
+
+    def test_a_deletion_shows_its_losses_and_needs_the_name(self):
+        browser = self.browser
+        self.dlog("produce mails", stdin=b"a\nb\nc\n")
+        self.dlog("consume mails --group a/b -n 1")
+        self.dlog("consume mails --group late -n 1")
+        self.reject(1, "no")
+        browser.open(f"{self.page}/groups/a%2Fb")
+        browser.press("Delete")
+        browser.expect("offsets in 1 partition")
+        browser.type("dialog [name=name]", "a/b" + ENTER)
+        browser.expect("Deleted.")
+
+        browser.open(f"{self.page}/topics/mails/settings")
+        browser.press("Add a setting")
+        browser.type("[name=key]", "max.message.bytes" + TAB + "2000000" + ENTER)
+        browser.expect("max.batch.bytes: ", "→ 2000000")
+        browser.press("Cancel")
+        browser.press("Delete this topic")
+        self.delete("mails", "3 records", "2 ready, 0 delayed and 1 dead", "late has not read 2")
+        browser.open(f"{self.page}/queues/mail")
+        browser.press("Delete")
+        self.delete("mail", "Its settings are lost")
+        browser.expect("No queue yet")
+        self.assertNotIn("mails", self.dlog("topic list").decode())
+        self.assertNotIn("a/b", self.dlog("group list").decode())
