@@ -11,6 +11,7 @@ mod records;
 
 pub use changing::{Change, Report};
 pub use listing::{Job, Jobs};
+pub use ranges::{follows, pair};
 
 use dlog_client::queue::QueueDescription;
 use dlog_client::v1::{Death, GroupSummary, JobRange, JobState, LetterRange};

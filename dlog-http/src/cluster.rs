@@ -165,7 +165,7 @@ pub async fn group(mut call: Call) -> HttpResult {
 
 pub async fn delete_group(mut call: Call) -> HttpResult {
     let name = call.name_in_path_or_query("group")?;
-    call.end_without_body().await?;
+    call.end_without_body("its parameters after a ?").await?;
     call.admin().delete_group(&name, Vec::new()).await?;
     jobs::delete_bookkeeping(&call.admin(), &name).await;
     Ok(HttpResponse::empty())

@@ -60,7 +60,7 @@ async fn change(mut call: Call, discards: bool, overwrites: bool) -> HttpResult 
     let chosen: Result<Vec<_>, _> = call.query.all("job").iter().map(|text| jobs::place(text)).collect();
     let chosen = chosen.map_err(|why| Problem::invalid(format!("job: {why}")))?;
     let (is_all, is_dry_run) = (call.query.switch("all")?, call.query.switch("dry_run")?);
-    call.end_without_body().await?;
+    call.end_without_body("its parameters after a ?").await?;
     if is_all != chosen.is_empty() {
         return Err(Problem::invalid("give either all=true, or job=TOPIC:PARTITION:OFFSET"));
     }

@@ -167,9 +167,7 @@ pub async fn take(mut call: Call) -> HttpResult {
     if max_wait > WAIT_MAX || max_wait >= call.timeout {
         return Err(Problem::invalid(format!("max_wait is {WAIT_MAX:?} at most, and less than the timeout")));
     }
-    if !matches!(call.body.whole().await?.trim_ascii(), b"" | b"{}") {
-        return Err(Problem::invalid("this call has no body; write take?count=10&max_wait=5s"));
-    }
+    call.end_without_body("take?count=10&max_wait=5s").await?;
     let queue = call.caller.queues.get(&call.caller.client, call.name());
     let jobs = tokio::select! {
         // A take that is dropped gives its jobs back.

@@ -180,11 +180,14 @@ impl Call {
         name.ok_or_else(|| Problem::invalid(format!("name is missing; write {route}?name=billing")))
     }
 
-    /// Ends the parameters of a change that has no body. A `dry_run` there must not be ignored.
-    pub async fn end_without_body(&mut self) -> Result<(), Problem> {
+    /// Ends the parameters of a call that has no body. A `dry_run` there must not be ignored.
+    /// `example` shows how to write them.
+    pub async fn end_without_body(&mut self, example: &str) -> Result<(), Problem> {
         self.query.end()?;
-        let is_empty = matches!(self.body.whole().await?.trim_ascii(), b"" | b"{}");
-        is_empty.then_some(()).ok_or_else(|| Problem::invalid("this call has no body; write its parameters after a ?"))
+        if !matches!(self.body.whole().await?.trim_ascii(), b"" | b"{}") {
+            return Err(Problem::invalid(format!("this call has no body; write {example}")));
+        }
+        Ok(())
     }
 
     /// Runs `act` for the path's topic, and retries once if the cached metadata was stale: the topic

@@ -150,7 +150,8 @@ impl Place<'_> {
         Ok(edits)
     }
 
-    /// Without an id it skips many. It is a new version, since version 0.6 compares their number with the end.
+    /// A floor with this id, or else with one far above the highest. It gets a new version, because
+    /// dlog 0.6 expects the number of schemas to match the topic's end offset.
     pub fn raised_floor(self, id: Option<u32>) -> Result<Registered> {
         let id = id.map_or_else(|| id_after(self.state.highest_id(), random().u32(SKIPPED_IDS)), Ok)?;
         Ok(floor(self.floor_version().saturating_add(1), id))

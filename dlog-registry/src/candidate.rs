@@ -140,7 +140,8 @@ impl Candidate {
             Some(Outcome::Failed(why)) => return Code::InvalidSchema.refuse(why),
             _ => return Code::InvalidSchema.refuse(format!("the schema is refused: {CRASHED}")),
         });
-        // Only the first task is surely to blame for a crash. A later one is the first of the next batch.
+        // A crash counts only against the first task. A later task may have lacked the time that
+        // earlier ones used, so it is repeated at the start of the next batch.
         let first = outcomes.next().unwrap_or_else(|| Outcome::Failed(CRASHED.to_owned()));
         work.iter().zip([first].into_iter().chain(outcomes)).for_each(|(work, outcome)| self.note_one(work, outcome));
         Ok(())

@@ -5,7 +5,7 @@
 
 use super::changing::{Change, Report};
 use super::length;
-use super::ranges::{Offsets, pair};
+use super::ranges::{Offsets, follows, pair};
 use super::records::{Found, Records};
 use dlog_client::queue::QueueSettings;
 use dlog_client::v1::{GroupPosition, JobRange, LetterChange, LetterRange};
@@ -110,11 +110,10 @@ impl<'a> Pass<'a> {
         let change = if own > 0 { LetterChange::Discard } else { LetterChange::Sent };
         if !self.change.is_dry_run {
             let settled = self.settle(change, batch.iter().map(|(found, _)| found.covered.clone()).collect()).await;
-            if settled.is_err() && self.old_topic.is_none() {
+            if settled.is_err() {
                 // A login that may not discard must not hold up a retry.
                 let claimed = Vec::from_iter(batch.iter().map(|(found, _)| pair(found.place(), None)));
-                let _ =
-                    self.change.client.admin().change_letters(self.change.queue, LetterChange::Release, &claimed).await;
+                let _ = self.release(&claimed).await;
             }
             settled?;
         }
@@ -154,9 +153,15 @@ impl<'a> Pass<'a> {
         let (done, failed) = self.await_all(sent).await;
         if is_real {
             self.settle(LetterChange::Sent, done).await?;
+            self.release(&failed).await?;
         }
-        if is_real && self.old_topic.is_none() {
-            self.change.client.admin().change_letters(self.change.queue, LetterChange::Release, &failed).await?;
+        Ok(())
+    }
+
+    /// Below level 8 there are no claims.
+    async fn release(&self, claimed: &[LetterRange]) -> Result<(), Error> {
+        if self.old_topic.is_none() {
+            self.change.client.admin().change_letters(self.change.queue, LetterChange::Release, claimed).await?;
         }
         Ok(())
     }
@@ -269,9 +274,11 @@ impl<'a> Pass<'a> {
 
     async fn settle(&self, change: LetterChange, mut done: Vec<JobRange>) -> Result<(), Error> {
         done.dedup_by(|next, last| {
-            let follows = (next.topic_id, next.partition, next.first) == (last.topic_id, last.partition, last.end);
-            last.end = if follows { next.end } else { last.end };
-            follows
+            let is_joined = follows(last, next);
+            if is_joined {
+                last.end = next.end;
+            }
+            is_joined
         });
         let (admin, queue) = (self.change.client.admin(), self.change.queue);
         let Some(topic) = self.old_topic.as_ref().filter(|_| !done.is_empty()) else {

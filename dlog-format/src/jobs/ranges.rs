@@ -54,6 +54,11 @@ pub fn part(whole: &JobRange, offsets: Range<u64>) -> JobRange {
     JobRange { first: offsets.start, end: offsets.end, ..whole.clone() }
 }
 
+/// Whether `next` begins where `last` ends.
+pub fn follows(last: &JobRange, next: &JobRange) -> bool {
+    (last.topic_id, last.partition, last.end) == (next.topic_id, next.partition, next.first)
+}
+
 pub fn pair(letters: JobRange, jobs: Option<JobRange>) -> LetterRange {
     message!(LetterRange { letters: Some(letters), jobs: jobs })
 }

@@ -5,7 +5,8 @@
 //! then *remembers*, or it has to be read: other queues' letters may be in it too. So a queue that
 //! knows nothing, as after an upgrade, takes all its letters for waiting.
 //!
-//! The driver may commit any prefix of a step's changes. In each, no fewer letters wait than in the whole.
+//! The driver may commit only the first changes of a step. They are in an order in which that loses
+//! no waiting letter.
 
 use super::exchange::Span;
 use super::request::LetterRange;

@@ -181,7 +181,8 @@ pub(super) fn next_of<'a>(prefix: &[u8], key: &'a [u8]) -> Option<(&'a str, Part
     Some((queue, partition_of(rest)?))
 }
 
-/// The queue, the partition and the first offset in a key that begins with [`RUNS`], [`DEAD`] or [`LETTERS`].
+/// Reads the queue, the partition and the first offset from a key. `prefix` is [`RUNS`], [`DEAD`]
+/// or [`LETTERS`].
 pub(super) fn range_of<'a>(prefix: &[u8], key: &'a [u8]) -> Option<(&'a str, Partition, u64)> {
     let (queue, rest) = split_name(key.strip_prefix(prefix)?)?;
     let (rest, first) = rest.split_last_chunk()?;

@@ -4,11 +4,11 @@
 use super::queues::{Plans, restored_ranges};
 use crate::backup::archive::Archive;
 use crate::backup::archive::letters::{LettersFile, Offsets};
-use dlog_client::v1::{DeadJobsChange, JobRange, LetterChange, LetterRange};
+use dlog_client::v1::{DeadJobsChange, JobRange, LetterChange};
 use dlog_client::{Admin, ErrorCode};
 use dlog_core::text::command;
+use dlog_format::jobs::{follows, pair};
 use dlog_format::out;
-use dlog_protocol::message;
 use std::collections::BTreeMap;
 
 /// A queue that knows of letters already keeps its own knowledge.
@@ -51,7 +51,6 @@ pub async fn restore(
             (None, None, _) => {}
         }
     }
-    let pair = |letters, jobs| -> LetterRange { message!(LetterRange { letters: Some(letters), jobs: jobs }) };
     admin.change_dead_jobs(queue, DeadJobsChange::Restore, &without_letters).await?;
     if let count @ 1.. = without_records.iter().map(|it| it.end - it.first).sum::<u64>() {
         let list = command("dlog queue jobs", &[queue], "--state dead");
@@ -66,10 +65,6 @@ pub async fn restore(
         restored(admin, archive, plans, file.settled.iter().map(|it| (it, [it.first, it.end])).collect()).await?;
     let settled = Vec::from_iter(settled.into_iter().flatten().map(|letters| pair(letters, None)));
     Ok(admin.change_letters(queue, LetterChange::Sent, &settled).await.map(drop)?)
-}
-
-fn follows(last: &JobRange, next: &JobRange) -> bool {
-    (last.topic_id, last.partition, last.end) == (next.topic_id, next.partition, next.first)
 }
 
 /// Where each range of a saved partition is after the restore, if any of its records is.
