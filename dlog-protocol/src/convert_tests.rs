@@ -127,14 +127,11 @@ fn acks_have_names_and_numbers() {
 #[test]
 fn the_descriptor_has_every_service() {
     let set = prost_types::FileDescriptorSet::decode(crate::FILE_DESCRIPTOR_SET).expect("own bytes");
-    let names: Vec<&str> = set.file.iter().flat_map(|file| &file.service).map(|service| service.name()).collect();
-    assert_eq!(names.len(), 17);
-    for name in
-        "Log Admin Cluster Groups Members Transactions Ids Kv Copies Defaults Queues Jobs Security Peer QueuePeer RecoveryPeer"
-            .split(' ')
-    {
-        assert!(names.contains(&name), "{name} is missing");
-    }
+    let mut names: Vec<&str> = set.file.iter().flat_map(|file| &file.service).map(|service| service.name()).collect();
+    names.sort_unstable();
+    let all = "Admin Cluster Copies DeadJobs Defaults Groups Ids Jobs Kv Log Members Peer QueuePeer Queues \
+               RecoveryPeer Replicas Security Transactions";
+    assert_eq!(names.join(" "), all);
 }
 
 fn any_record() -> impl Strategy<Value = Record> {
