@@ -35,6 +35,12 @@ pub fn progress_for(name: &str) -> Option<&str> {
     name.strip_suffix(PROGRESS_SUFFIX)
 }
 
+/// Whether a queue with these topics reads another one's letters. A user's queue may be named like a
+/// progress too, and this tells them apart.
+pub fn reads_letters(topics: &[String], letter_topics: &[String]) -> bool {
+    topics.iter().any(|topic| letter_topics.contains(topic))
+}
+
 /// Checks the parts of a call that settles jobs.
 ///
 /// # Errors

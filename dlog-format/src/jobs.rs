@@ -1,22 +1,26 @@
 //! Lists, retries and discards the jobs of a queue, for its commands and for HTTP.
 //!
 //! A dead job is one of three kinds. The queue keeps it without a letter, or remembers it with its
-//! letter, or knows only the offsets of a dead-letter topic at which such letters may be.
+//! letter, or knows only the offsets of a dead-letter topic at which such letters are or may be.
 
+mod bookkeeping;
 mod changing;
 mod letters;
 mod listing;
+mod partitions;
 mod ranges;
 mod records;
 
+pub use bookkeeping::{delete_group, without_bookkeeping};
 pub use changing::{Change, Report};
+pub use letters::compacts;
 pub use listing::{Job, Jobs};
 pub use ranges::{follows, pair};
 
-use dlog_client::queue::QueueDescription;
-use dlog_client::v1::{Death, GroupSummary, JobRange, JobState, LetterRange};
+use dlog_client::v1::{Death, JobRange, JobState, LetterRange};
 use dlog_client::{Admin, Error, ErrorCode, Offset};
 use dlog_core::queue::progress_of;
+use ranges::Offsets;
 
 /// What a queue knows of its jobs in one state.
 #[derive(Default)]
@@ -25,8 +29,12 @@ pub struct Known {
     /// For dead jobs, those without letters.
     pub jobs: Vec<JobRange>,
     pub remembered: Vec<LetterRange>,
-    /// The offsets that have to be read. Each partition's last range is its tail.
+    /// Letters of the queue whose jobs it doesn't remember.
+    pub counted: Vec<JobRange>,
+    /// The offsets that may have further ones, among those of other queues.
     pub unread: Vec<JobRange>,
+    /// The ends of partitions that can only have the letters of dying jobs, and repeated copies.
+    pub empty_tails: Vec<JobRange>,
     deaths: Vec<Death>,
     /// The number of jobs in topics that the caller may not see.
     pub hidden: u64,
@@ -71,27 +79,38 @@ impl Known {
 
     /// Returns whether the queue can have letters.
     async fn find_letters(&mut self, admin: &Admin, enough: u64) -> Result<bool, Error> {
-        let (mut from, mut tails, mut count) = (None, Vec::new(), 0);
+        let (mut from, mut tails, mut tails_are_empty, mut count) = (None, Vec::new(), false, 0);
         loop {
             let page = match admin.list_letters(&self.queue, from).await {
                 Err(error) if error.code() == ErrorCode::Unsupported => return self.find_old_letters(admin).await,
                 page => page?,
             };
+            tails.extend(page.tails);
+            tails_are_empty |= page.tails_are_empty;
             for range in page.ranges {
                 count += range.jobs.as_ref().map_or(0, length);
                 match range.jobs {
                     Some(_) => self.remembered.push(range),
+                    None if range.counted => self.counted.extend(range.letters),
                     None => self.unread.extend(range.letters),
                 }
             }
-            tails.extend(page.tails);
             self.deaths.extend(page.deaths);
             (self.hidden, from) = (self.hidden + page.hidden, page.next);
             if from.is_none() || count >= enough {
-                self.unread.extend(tails);
+                self.add_tails(tails, tails_are_empty);
                 return Ok(true);
             }
         }
+    }
+
+    fn add_tails(&mut self, tails: Vec<JobRange>, are_empty: bool) {
+        // The first page has the tails, and a later one may have ranges that were counted in them since.
+        let mut offsets = Offsets::default();
+        tails.iter().for_each(|tail| offsets.insert(&tail.topic, tail.partition, tail.first..tail.end));
+        self.counted.retain(|range| !offsets.has_first_of(range));
+        self.unread.retain(|range| !offsets.has_first_of(range));
+        if are_empty { self.empty_tails = tails } else { self.unread.extend(tails) }
     }
 
     async fn find_old_letters(&mut self, admin: &Admin) -> Result<bool, Error> {
@@ -124,27 +143,5 @@ impl Known {
     /// The jobs that it knows without reading a letter.
     pub fn ranges(&self) -> impl Iterator<Item = &JobRange> {
         self.jobs.iter().chain(self.remembered.iter().filter_map(|range| range.jobs.as_ref()))
-    }
-}
-
-/// Whether a group is the queue in which a command has noted the progress of another one.
-fn is_bookkeeping(group: &GroupSummary, all: &[GroupSummary]) -> bool {
-    let is_queue = |group: &GroupSummary| group.kind == dlog_core::queue::KIND;
-    let own = dlog_core::queue::progress_for(&group.group).filter(|_| is_queue(group));
-    own.is_some_and(|own| all.iter().any(|other| other.group == own && is_queue(other)))
-}
-
-/// The groups that users know of.
-pub fn without_bookkeeping(all: Vec<GroupSummary>) -> Vec<GroupSummary> {
-    all.iter().filter(|group| !is_bookkeeping(group, &all)).cloned().collect()
-}
-
-/// Deletes what older commands have noted for a queue that is deleted. Usually there is nothing.
-pub async fn delete_bookkeeping(admin: &Admin, queue: &str) {
-    let name = progress_of(queue);
-    let is_unused =
-        |it: QueueDescription| it.dead_letter.is_none() && it.partitions.iter().all(|one| one.start == one.next);
-    if admin.describe_queue(&name).await.is_ok_and(is_unused) {
-        let _ = admin.delete_group(&name, Vec::new()).await;
     }
 }

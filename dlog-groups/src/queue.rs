@@ -437,6 +437,8 @@ impl Queue {
             is_full: self.is_full() || !has_room,
             remembered: self.letters.remembered,
             first_letters: self.first_letters(),
+            counted: if self.definition.settings.remembers { self.letters.counted } else { 0 },
+            uncounted: self.letters.tails.keys().map(|it| (*it, self.letters.uncounted(*it))).collect(),
         }
     }
 

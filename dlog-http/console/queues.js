@@ -11,12 +11,13 @@ const JOB_ROWS = 50;
 
 // Until an upgrade is finished, a queue only knows how many have died.
 const dead = (queue) => queue.dead_waiting ?? queue.dead;
+const atLeast = (queue, number) => `${queue.dead_incomplete ? "at least " : ""}${count(number)}`;
 const oldest = ({ oldest_ready_ms: ms }) => age(ms == null ? null : ms / 1000);
 const topicLinks = (names) => names.map((name, at) => [at > 0 && ", ", topicLink(name)]);
 
 const queueCells = (one) => [
   queueLink(one.queue), topicLinks(one.topics), count(one.ready), oldest(one), count(one.locked), count(one.delayed),
-  dead(one) + one.dying > 0 ? state("warn", count(dead(one) + one.dying)) : "0",
+  dead(one) + one.dying > 0 ? state("warn", atLeast(one, dead(one) + one.dying)) : atLeast(one, 0),
 ];
 
 export function queues(query) {
@@ -111,12 +112,12 @@ export function queue(query, name) {
       heading(visible(name), button("Delete", () => deleteGroup(name, found))),
       h("dl.figures", {},
         figure("Ready", count(found.ready)), figure("Oldest ready", oldest(found)), figure("Locked", count(found.locked)),
-        figure("Delayed", count(found.delayed)), figure("Dead", count(dead(found))), figure("Died in all", count(found.died ?? found.dead))),
+        figure("Delayed", count(found.delayed)), figure("Dead", atLeast(found, dead(found))), figure("Died in all", count(found.died ?? found.dead))),
       found.lost > 0 && h("p.bad", {}, `${some(found.lost, "job was", "jobs were")} deleted before a worker had finished them.`),
       h("nav.tabs", { "aria-label": "Jobs by state" }, ["Dead", "Delayed", "Locked", (found.dying > 0 || shown === "dying") && "Dying"].filter(Boolean).map(tab)),
       shown === "dead" && jobs.length > 0 && h("div.bar", {},
         changeButton("Retry all", () => change(name, "Retry"), "main"), changeButton("Discard all", () => change(name, "Discard"), "")),
-      incomplete && h("p.bad", {}, "Jobs may be missing, since you may not read their topics or the dead-letter topic."),
+      incomplete && h("p.bad", {}, "Jobs may be missing, since you may not read their topics, or the dead-letter topic can't be read."),
       jobs.length ? jobTable(name, shown, jobs) : empty(skip ? "This page has no jobs" : `No job is ${shown}`),
       (more || skip > 0) && h("p.foot", {},
         jobs.length > 0 && h("span", {}, `${count(skip + 1)}–${count(skip + jobs.length)}`),

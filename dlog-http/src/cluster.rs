@@ -137,10 +137,11 @@ pub async fn groups(mut call: Call) -> HttpResult {
     let topic = call.query.one("topic")?;
     let listing = Listing::take(&mut call.query, GROUP_ORDERS)?;
     let Listing { sort, limit, recent, .. } = listing;
-    let mut groups = jobs::without_bookkeeping(match topic {
+    let groups = match topic {
         Some(topic) => call.admin().list_groups_of(&topic).await?,
         None => call.admin().list_groups().await?,
-    });
+    };
+    let mut groups = jobs::without_bookkeeping(&call.admin(), groups).await;
     let total = listing.select(&mut groups, |group| &group.group);
     if sort == "lag" {
         groups.sort_by_key(|group| Reverse(group.lag_records));
@@ -166,7 +167,6 @@ pub async fn group(mut call: Call) -> HttpResult {
 pub async fn delete_group(mut call: Call) -> HttpResult {
     let name = call.name_in_path_or_query("group")?;
     call.end_without_body("its parameters after a ?").await?;
-    call.admin().delete_group(&name, Vec::new()).await?;
-    jobs::delete_bookkeeping(&call.admin(), &name).await;
+    jobs::delete_group(&call.admin(), &name, Vec::new()).await?;
     Ok(HttpResponse::empty())
 }

@@ -21,7 +21,7 @@ pub struct JobListJson<'a> {
     jobs: Vec<ListedJobJson<'a>>,
     /// Whether there is a further page
     more: bool,
-    /// Whether jobs may be missing, since the caller may not read their topics or their letters
+    /// Whether jobs may be missing, since their topics are forbidden, or their letters can't be read
     incomplete: bool,
 }
 
@@ -38,11 +38,11 @@ pub async fn list(mut call: Call) -> HttpResult {
     let value_max = call.query.number("value_max", 0..=VALUE_BYTES_MAX)?.unwrap_or(KIB as u32);
     call.query.end()?;
     let known = Known::find(&call.admin(), &queue, state, skip + u64::from(limit) + 1).await?;
-    let (hidden, mut all) = (known.hidden, Jobs::new(&call.caller.client, known));
+    let (hidden, mut all) = (known.hidden, Jobs::open(&call.caller.client, known).await);
     all.skip(skip).await?;
     let page = all.page(limit as usize, Some(value_max as usize)).await?;
     let more = all.next().await?.is_some();
-    let (jobs, incomplete) = (page.iter().map(ListedJobJson::new).collect(), hidden > 0 || all.has_forbidden_letters);
+    let (jobs, incomplete) = (page.iter().map(ListedJobJson::new).collect(), hidden > 0 || all.failure.is_some());
     Ok(HttpResponse::json(&JobListJson { jobs, more, incomplete }))
 }
 

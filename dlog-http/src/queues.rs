@@ -107,7 +107,7 @@ pub struct ReceiptsJson {
 
 pub async fn list(mut call: Call) -> HttpResult {
     let (listing, admin) = (Listing::take(&mut call.query, &["name"])?, call.admin());
-    let mut groups = jobs::without_bookkeeping(admin.list_groups().await?);
+    let mut groups = jobs::without_bookkeeping(&admin, admin.list_groups().await?).await;
     groups.retain(|group| group.kind == KIND);
     let mut total = listing.select(&mut groups, |group| &group.group);
     groups.truncate(listing.limit as usize);
@@ -115,7 +115,7 @@ pub async fn list(mut call: Call) -> HttpResult {
     for some in groups.chunks(DESCRIBED_AT_ONCE) {
         for described in join_all(some.iter().map(|group| admin.describe_queue(&group.group))).await {
             match described {
-                Err(error) if error.code() == ErrorCode::UnknownGroup => total -= 1,
+                Err(error) if matches!(error.code(), ErrorCode::UnknownGroup | ErrorCode::GroupInUse) => total -= 1,
                 described => queues.push(described?),
             }
         }

@@ -8,6 +8,7 @@ mod formation;
 
 use crate::api::metrics_page::Page;
 use crate::api::peers::{Formed, Greeter, PeerApi};
+use crate::api::queues::monitor;
 use crate::api::transactions::courier;
 use crate::auth::Auth;
 use crate::base::clock::Clock;
@@ -289,7 +290,7 @@ async fn start_engine(
 }
 
 /// Starts the background tasks for leaders, voters, replicas, the clock and the log.
-fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 21] {
+fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 22] {
     [
         tokio::spawn(auth_rules::follow_catalogue(Arc::clone(context))),
         tokio::spawn(Arc::clone(&context.auth).follow_provider()),
@@ -305,6 +306,7 @@ fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 21] {
         tokio::spawn(links::keep_probing(Arc::clone(context))),
         tokio::spawn(lost_nodes::keep_probing(Arc::clone(context))),
         tokio::spawn(lag::keep_measuring(Arc::clone(context))),
+        tokio::spawn(monitor::run(Arc::clone(context))),
         tokio::spawn(sampling::keep(Arc::clone(context))),
         tokio::spawn(courier::run(Arc::clone(context))),
         tokio::spawn(transactions::keep_watching(Arc::clone(context))),

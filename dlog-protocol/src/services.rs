@@ -43,6 +43,7 @@ bounded! {
     queues_client, queues_server: queues_client::QueuesClient, queues_server::QueuesServer, Queues;
     dead_jobs_client, dead_jobs_server: dead_jobs_client::DeadJobsClient, dead_jobs_server::DeadJobsServer, DeadJobs;
     jobs_client, jobs_server: jobs_client::JobsClient, jobs_server::JobsServer, Jobs;
+    letter_peer_client, letter_peer_server: letter_peer_client::LetterPeerClient, letter_peer_server::LetterPeerServer, LetterPeer;
     queue_peer_client, queue_peer_server: queue_peer_client::QueuePeerClient, queue_peer_server::QueuePeerServer, QueuePeer;
     security_client, security_server: security_client::SecurityClient, security_server::SecurityServer, Security;
     peer_client, peer_server: peer_client::PeerClient, peer_server::PeerServer, Peer;

@@ -108,7 +108,7 @@ pub(super) fn run_for(command: GroupCommand, kind: Kind) -> anyhow::Result<Exit>
 async fn list(args: ShowArgs, kind: Kind) -> anyhow::Result<Exit> {
     let client = args.client.connect().await?;
     let groups = client.admin().list_groups().await.with_context(|| format!("can't list the {}s", kind.word()))?;
-    let mut groups = dlog_format::jobs::without_bookkeeping(groups);
+    let mut groups = dlog_format::jobs::without_bookkeeping(&client.admin(), groups).await;
     groups.retain(|group| kind == Kind::Any || group.kind == dlog_core::queue::KIND);
     let (mut json, mut rows) = (show::group::list_json(&groups), show::group::list_rows(&groups));
     let mut headings = show::group::LIST_HEADINGS.to_vec();
@@ -116,9 +116,12 @@ async fn list(args: ShowArgs, kind: Kind) -> anyhow::Result<Exit> {
         let (admin, state) = (client.admin(), headings.iter().position(|it| *it == "STATE").unwrap_or_default());
         let described = futures_util::future::join_all(groups.iter().map(|it| admin.describe_queue(&it.group))).await;
         headings.push("DEAD");
-        for (index, dead) in described.into_iter().map(|queue| queue.ok()?.dead_waiting).enumerate() {
+        for (index, queue) in described.into_iter().enumerate() {
+            let (dead, is_incomplete) = queue.map_or((None, true), |it| (it.dead_waiting, it.is_dead_incomplete));
             json[index]["dead_waiting"] = dead.into();
-            rows[index].push(dead.map_or_else(|| "-".to_owned(), |count| count.to_string()));
+            json[index]["dead_incomplete"] = is_incomplete.into();
+            let more = if is_incomplete { "+" } else { "" };
+            rows[index].push(dead.map_or_else(|| "-".to_owned(), |count| format!("{count}{more}")));
             // Kafka's word means that it has no workers, and not that it has no jobs.
             if groups[index].state() == dlog_client::v1::GroupState::Empty {
                 rows[index][state] = "idle".to_owned();
@@ -184,7 +187,7 @@ async fn delete_one(
                 Err(error) if !error.is_retryable() => Default::default(),
                 known => known.with_context(|| format!("can't delete {shown}"))?,
             };
-        let dead = dead.ranges().filter(|it| topics.is_empty() || topics.contains(&it.topic));
+        let dead = dead.ranges().chain(&dead.counted).filter(|it| topics.is_empty() || topics.contains(&it.topic));
         if let count @ 1.. = dead.map(|it| it.end - it.first).sum::<u64>() {
             jobs += &format!(", and {count} dead jobs");
         }
@@ -195,11 +198,8 @@ async fn delete_one(
         ));
         confirm::typed(group, &shown).await?;
     }
-    let deleted = client.admin().delete_group(group, topics.to_vec()).await;
+    let deleted = dlog_format::jobs::delete_group(&client.admin(), group, topics.to_vec()).await;
     let positions = deleted.with_context(|| format!("can't delete {shown}"))?;
-    if topics.is_empty() {
-        dlog_format::jobs::delete_bookkeeping(&client.admin(), group).await;
-    }
     out::note(match topics {
         [] => format!("deleted {shown} with {positions} committed offsets{jobs}"),
         _ => format!("deleted {positions} committed offsets{of} in {shown}{jobs}"),

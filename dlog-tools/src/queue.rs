@@ -218,6 +218,7 @@ fn change(args: &ChangeArgs, mode: v1::QueueMode) -> anyhow::Result<Exit> {
             let before = if args.dead_letter.is_some() { admin.describe_queue(queue).await.ok() } else { None };
             admin.alter_queue(queue, &topics, &settings).await.with_context(|| format!("can't alter queue {shown}"))?;
             out::note(format!("altered queue {shown}"));
+            let before = before.filter(|it| !it.remembers_dead || it.is_dead_incomplete || it.dead_waiting.is_none());
             if let Some(old) = before.and_then(|it| it.dead_letter).filter(|old| Some(old) != args.dead_letter.as_ref())
             {
                 out::note(format!(
@@ -236,7 +237,7 @@ fn change(args: &ChangeArgs, mode: v1::QueueMode) -> anyhow::Result<Exit> {
             if admin
                 .describe_topic(topic)
                 .await
-                .is_ok_and(|it| queue_losses::compacts(&it.config.into_iter().collect()))
+                .is_ok_and(|it| dlog_format::jobs::compacts(&it.config.into_iter().collect()))
             {
                 out::note(queue_losses::of_replaced_jobs(queue, topic));
             }

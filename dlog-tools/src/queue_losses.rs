@@ -30,8 +30,9 @@ struct Unknown {
 impl Queues {
     pub async fn find(client: &Client) -> Queues {
         let admin = &client.admin();
-        let mut groups = match in_time(admin.list_groups()).await {
-            Ok(groups) => jobs::without_bookkeeping(groups),
+        let list = async { Ok(jobs::without_bookkeeping(admin, admin.list_groups().await?).await) };
+        let mut groups = match in_time(list).await {
+            Ok(groups) => groups,
             Err(why) => return Queues(vec![Err(Unknown { who: "a queue".into(), why })]),
         };
         groups.retain(|group| group.kind == dlog_core::queue::KIND);
@@ -91,7 +92,7 @@ impl Queues {
     /// The warnings for the waiting letters among the offsets that each partition loses.
     pub async fn of_letters(&self, client: &Client, topic: &str, cut: impl Fn(u32) -> Range<u64>) -> Vec<String> {
         let mut warnings = Vec::new();
-        for Known { queue, .. } in self.0.iter().flatten().filter(|it| it.queue.dead_letter.as_deref() == Some(topic)) {
+        for Known { queue, .. } in self.0.iter().flatten().filter(|it| has_letters_in(&it.queue, topic)) {
             let name = escape(&queue.queue);
             let letters = in_time(waiting_letters(client, &queue.queue, topic)).await;
             match letters
@@ -121,7 +122,12 @@ impl Queues {
                 count(it)
             )
         };
-        affected.map(warning).collect()
+        let letters = self.warnings(topic, |queue| {
+            let may_have = has_letters_in(queue, topic) && (queue.dead_waiting != Some(0) || queue.is_dead_incomplete);
+            let name = escape(&queue.queue);
+            may_have.then(|| format!("warning: queue {name} may lose dead letters that were never retried"))
+        });
+        affected.map(warning).chain(letters).collect()
     }
 
     /// The warnings for the dead jobs among the offsets that each partition loses.
@@ -172,18 +178,28 @@ impl Queues {
     }
 }
 
+pub fn has_letters_in(queue: &QueueDescription, topic: &str) -> bool {
+    queue.letter_topics.iter().any(|own| own == topic)
+}
+
 /// The partitions and offsets of a queue's letters in a topic that are not settled.
 pub async fn waiting_letters(client: &Client, queue: &str, topic: &str) -> Result<Vec<(u32, u64)>, Error> {
     let mut known = jobs::Known::find(&client.admin(), queue, JobState::Dead, u64::MAX).await?;
     known.jobs.clear();
+    // The letters of dying jobs are needed too.
+    known.unread.append(&mut known.empty_tails);
     let is_whole = known.hidden == 0;
-    let (mut all, mut letters) = (Jobs::new(client, known), Vec::new());
+    let (mut all, mut letters) = (Jobs::open(client, known).await, Vec::new());
     while let Some(job) = all.next().await? {
         letters.extend(job.letter.filter(|it| it.topic == topic).map(|it| (it.partition, it.first)));
     }
     let text = "this login may not read all of its letters";
     let forbidden = dlog_core::ErrorDetail::rejected(ErrorCode::PermissionDenied, dlog_core::Stage::Client, text);
-    if is_whole && !all.has_forbidden_letters { Ok(letters) } else { Err(forbidden.into()) }
+    match all.failure {
+        Some(error) => Err(error),
+        None if is_whole => Ok(letters),
+        None => Err(forbidden.into()),
+    }
 }
 
 /// The dead jobs without letters. A queue keeps none until the upgrade is finished, or once it
@@ -214,10 +230,6 @@ pub fn unfinished(queue: &QueueDescription, is_meant: impl Fn(&str, u32) -> bool
     let dying = dying.map(|dying| format!(", {dying} of them dead and not yet copied")).unwrap_or_default();
     let bound = if is_known { "" } else { "at least " };
     (count > 0 || !is_known).then(|| format!("{bound}{count} unfinished jobs{dying}"))
-}
-
-pub fn compacts(config: &BTreeMap<String, String>) -> bool {
-    config.get("cleanup.policy").is_some_and(|policy| policy.contains("compact"))
 }
 
 pub fn of_replaced_jobs(queue: &str, topic: &str) -> String {

@@ -89,9 +89,13 @@ pub struct QueueDescription {
     pub dead_letter: Option<String>,
     /// Whether it remembers the jobs that have letters.
     pub remembers_dead: bool,
-    /// The dead jobs that it remembers, and that were neither retried nor discarded. It is `None`
-    /// until the upgrade to version 0.7 is finished.
+    /// Its dead-letter topic, and the former ones that may have its letters.
+    pub letter_topics: Vec<String>,
+    /// The dead jobs that were neither retried nor discarded, but for those that it was told to
+    /// forget. It is `None` until the upgrade to version 0.7 is finished.
     pub dead_waiting: Option<u64>,
+    /// Whether `dead_waiting` may be too low, since some letters have not been read yet.
+    pub is_dead_incomplete: bool,
     /// How often a job has died; `None` likewise.
     pub died: Option<u64>,
     /// For how long its oldest ready job has waited, if there is one and that is known.
@@ -154,6 +158,8 @@ impl QueueDescription {
     pub(crate) fn with_details(details: v1::QueueDetails) -> Result<QueueDescription, Error> {
         Ok(QueueDescription {
             dead_waiting: Some(details.dead_waiting),
+            is_dead_incomplete: details.dead_incomplete,
+            letter_topics: details.letter_topics,
             died: Some(details.died),
             oldest_ready: details.oldest_ready_ms.map(Duration::from_millis),
             ..QueueDescription::new(details.described.unwrap_or_default())?
@@ -181,10 +187,12 @@ impl QueueDescription {
             deliveries: settings.deliveries,
             max_locked: settings.max_locked,
             retry_delay: settings.retry_delay,
+            letter_topics: settings.dead_letter.iter().map(ToString::to_string).collect(),
             dead_letter: settings.dead_letter.map(|topic| topic.to_string()),
             isolation: if settings.is_committed { Isolation::Committed } else { Isolation::Uncommitted },
             remembers_dead: settings.remembers,
             dead_waiting: None,
+            is_dead_incomplete: false,
             died: None,
             oldest_ready: None,
             is_full: described.full,

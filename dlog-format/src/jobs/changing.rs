@@ -2,13 +2,14 @@
 //! other reader of its topic gets it again.
 
 use super::letters::{Meant, Pass};
-use super::ranges::Offsets;
+use super::partitions::Partitions;
+use super::ranges::{Offsets, pair};
 use super::records::Records;
 use super::{Known, length};
 use dlog_client::v1::{DeadJobsChange, JobRange, JobState, LetterChange, LetterRange};
-use dlog_client::{Client, Error, ErrorCode, OffsetsQuery};
+use dlog_client::{Client, Error};
 use serde::Serialize;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use utoipa::ToSchema;
 
 pub struct Change<'a> {
@@ -49,16 +50,14 @@ impl Report {
 }
 
 fn sum(ranges: &[LetterRange]) -> u64 {
-    ranges.iter().filter_map(|range| range.jobs.as_ref()).map(length).sum()
+    ranges.iter().filter_map(|range| range.letters.as_ref()).map(length).sum()
 }
 
 impl Change<'_> {
     /// After an error, `report` has what was done, and the change can be repeated.
     pub async fn run(&self, report: &mut Report) -> Result<(), Error> {
         report.dry_run = self.is_dry_run;
-        let ends = self.ends_of_letters().await?;
         let mut known = Known::find(&self.client.admin(), self.queue, JobState::Dead, u64::MAX).await?;
-        known.unread = known.unread.iter().flat_map(|letters| inside(ends.divide(letters))).collect();
         let chosen = self.chosen();
         if let Some(chosen) = &chosen {
             known.jobs = known.jobs.iter().flat_map(|jobs| inside(chosen.divide(jobs))).collect();
@@ -70,39 +69,34 @@ impl Change<'_> {
         }
         let wanted = self.jobs.map(|jobs| BTreeSet::from_iter(jobs).len() as u64);
         let mut found = known.ranges().map(length).sum::<u64>();
-        let gone = if self.discards { self.discard(&known, report).await? } else { self.retry(&known, report).await? };
-        let mut pass = Pass::new(self, known.old_topic.take(), report);
-        pass.send(gone.into_iter().filter_map(|range| range.letters).collect(), Meant::Remembered).await?;
-        if wanted.is_none_or(|wanted| found < wanted) {
-            found += pass.send(known.unread, chosen.as_ref().map_or(Meant::All, Meant::Chosen)).await?;
+        if wanted.is_some_and(|wanted| found >= wanted) {
+            (known.counted, known.unread) = Default::default();
         }
+        // This comes before any change, so that the letters of jobs that die again are left alone.
+        let mut partitions = Partitions::default();
+        let jobs = known.ranges().filter(|_| !self.discards);
+        partitions.ask(self.client, jobs.chain(&known.counted).chain(&known.unread).collect()).await;
+        let mut gone = Vec::new();
+        if self.discards {
+            self.discard(&mut known, report).await?;
+        } else {
+            gone = self.retry(&mut known, &partitions, report).await?;
+            partitions.ask(self.client, gone.iter().collect()).await;
+        }
+        let failures = [&mut gone, &mut known.counted, &mut known.unread].map(|it| partitions.remove_failed(it));
+        let failure = failures.into_iter().flatten().next();
+        report.problems.extend(failure.iter().map(|error| format!("dead letters are left out: {error}")));
+        let unread = known.unread.iter().flat_map(|letters| inside(partitions.written.divide(letters))).collect();
+
+        let mut pass = Pass::new(self, known.old_topic, report);
+        pass.send(gone, Meant::Remembered).await?;
+        found += pass.send(known.counted, chosen.as_ref().map_or(Meant::Counted, Meant::Chosen)).await?;
+        found += pass.send(unread, chosen.as_ref().map_or(Meant::All, Meant::Chosen)).await?;
         pass.finish().await;
-        if let Some(missing @ 1..) = wanted.map(|wanted| wanted.saturating_sub(found)) {
+        if let Some(missing @ 1..) = wanted.filter(|_| failure.is_none()).map(|wanted| wanted.saturating_sub(found)) {
             report.problems.push(format!("{missing} of these jobs are not dead"));
         }
         Ok(())
-    }
-
-    /// The offsets of the letters that exist by now. The queue may remember later ones without this
-    /// change knowing, such as those of retried jobs that die again. So those are left alone.
-    async fn ends_of_letters(&self) -> Result<Offsets, Error> {
-        let (admin, mut ends) = (self.client.admin(), Offsets::default());
-        let unread = Known::find(&admin, self.queue, JobState::Dead, 0).await?.unread;
-        for topic in BTreeSet::from_iter(unread.iter().map(|it| &it.topic).filter(|topic| !topic.is_empty())) {
-            match admin.offsets(topic, &[], OffsetsQuery::default()).await {
-                Ok(all) => all.iter().for_each(|it| ends.insert(topic, it.partition, 0..it.high_watermark)),
-                Err(error) if error.code() == ErrorCode::UnknownTopic => {}
-                // Their reading fails too, and is reported.
-                Err(error) if error.code() == ErrorCode::PermissionDenied => {
-                    unread
-                        .iter()
-                        .filter(|it| it.topic == *topic)
-                        .for_each(|it| ends.insert(topic, it.partition, 0..u64::MAX));
-                }
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(ends)
     }
 
     fn chosen(&self) -> Option<Offsets> {
@@ -127,15 +121,33 @@ impl Change<'_> {
         Ok(changed + admin.change_letters(self.queue, changes.1, letters).await?.changed)
     }
 
-    async fn discard(&self, known: &Known, report: &mut Report) -> Result<Vec<LetterRange>, Error> {
-        report.discarded +=
-            self.apply((DeadJobsChange::Discard, LetterChange::Discard), &known.jobs, &known.remembered).await?;
-        Ok(Vec::new())
+    /// Discards all that needs no read, and so also the counted letters that are lost.
+    async fn discard(&self, known: &mut Known, report: &mut Report) -> Result<(), Error> {
+        let changes = (DeadJobsChange::Discard, LetterChange::Discard);
+        report.discarded += self.apply(changes, &known.jobs, &known.remembered).await?;
+        if self.jobs.is_none() {
+            let counted = Vec::from_iter(known.counted.drain(..).map(|letters| pair(letters, None)));
+            report.discarded += self.apply(changes, &[], &counted).await?;
+        }
+        Ok(())
     }
 
     /// Returns the letters of the jobs whose records are gone.
-    async fn retry(&self, known: &Known, report: &mut Report) -> Result<Vec<LetterRange>, Error> {
-        let present = self.present(known).await?;
+    async fn retry(
+        &self,
+        known: &mut Known,
+        partitions: &Partitions,
+        report: &mut Report,
+    ) -> Result<Vec<JobRange>, Error> {
+        let failure = known.ranges().find_map(|jobs| partitions.failure(jobs));
+        if let Some(error) = failure {
+            let has_failed = |jobs: &JobRange| partitions.failure(jobs).is_some();
+            let count = known.ranges().filter(|jobs| has_failed(jobs)).map(length).sum::<u64>();
+            report.problems.push(format!("{count} dead jobs are left, since their partitions didn't answer: {error}"));
+            known.jobs.retain(|jobs| !has_failed(jobs));
+            known.remembered.retain(|range| !range.jobs.as_ref().is_some_and(has_failed));
+        }
+        let present = self.present(known, partitions).await?;
         let ([mut jobs, mut lost], [mut letters, mut gone]) = Default::default();
         known.jobs.iter().for_each(|range| extend([&mut jobs, &mut lost], present.divide(range)));
         known.remembered.iter().for_each(|range| extend([&mut letters, &mut gone], present.divide_letters(range)));
@@ -145,27 +157,13 @@ impl Change<'_> {
                 .problems
                 .push(format!("{count} dead jobs have lost their records, and have no letters; discard them"));
         }
-        Ok(gone)
+        Ok(gone.into_iter().filter_map(|range| range.letters).collect())
     }
 
     /// The offsets that still have the records of these jobs. Compacted ones have to be read.
-    async fn present(&self, known: &Known) -> Result<Offsets, Error> {
-        let (admin, mut present, mut compacted) = (self.client.admin(), Offsets::default(), Offsets::default());
-        let mut partitions = BTreeMap::<&str, BTreeSet<u32>>::new();
-        for jobs in known.ranges().filter(|jobs| !jobs.topic.is_empty()) {
-            partitions.entry(&jobs.topic).or_default().insert(jobs.partition);
-        }
-        for (topic, partitions) in partitions {
-            let all = match admin.offsets(topic, &Vec::from_iter(partitions), OffsetsQuery::default()).await {
-                Err(error) if error.code() == ErrorCode::UnknownTopic => continue,
-                all => all?,
-            };
-            for one in all {
-                compacted.insert(topic, one.partition, one.log_start..one.compacted_to);
-                present.insert(topic, one.partition, one.log_start.max(one.compacted_to)..u64::MAX);
-            }
-        }
-        let doubtful = Vec::from_iter(known.ranges().flat_map(|jobs| inside(compacted.divide(jobs))));
+    async fn present(&self, known: &Known, partitions: &Partitions) -> Result<Offsets, Error> {
+        let mut present = partitions.intact.clone();
+        let doubtful = Vec::from_iter(known.ranges().flat_map(|jobs| inside(partitions.compacted.divide(jobs))));
         let mut records = Records::new(self.client, doubtful);
         while let Some(found) = records.next().await? {
             let JobRange { topic, partition, first, end, .. } = found.place();

@@ -21,8 +21,10 @@ const BATCH_BYTES_MAX: usize = 8 * MIB;
 /// Which of the queue's letters in some ranges are meant.
 #[derive(Clone, Copy)]
 pub enum Meant<'a> {
-    /// Each offset has one.
+    /// Each offset has one, and its job's record is gone.
     Remembered,
+    /// Each offset has one, and the queue doesn't remember its job.
+    Counted,
     All,
     /// Those of these jobs.
     Chosen(&'a Offsets),
@@ -58,7 +60,8 @@ impl<'a> Pass<'a> {
             self.report.problems.push("single letters need `dlog cluster finish-upgrade`".to_owned());
             return Ok(0);
         }
-        let expected = if matches!(which, Meant::Remembered) { ranges.iter().map(length).sum() } else { 0 };
+        let expected =
+            if matches!(which, Meant::Remembered | Meant::Counted) { ranges.iter().map(length).sum() } else { 0 };
         let (mut records, mut meant) = (Records::new(self.change.client, ranges), 0);
         while !self.is_blocked {
             let batch = match self.read(&mut records, which).await {
@@ -70,7 +73,9 @@ impl<'a> Pass<'a> {
             };
             if batch.is_empty() {
                 if let lost @ 1.. = expected.saturating_sub(meant) {
-                    self.report.problems.push(format!("{lost} dead jobs have lost their records and their letters"));
+                    self.report
+                        .problems
+                        .push(format!("{lost} dead jobs had only their letters, and have lost those; discard them"));
                 }
                 break;
             }
@@ -79,7 +84,7 @@ impl<'a> Pass<'a> {
                 break;
             }
             meant += batch.iter().filter(|(_, origin)| origin.is_some()).count() as u64;
-            self.handle(batch).await?;
+            self.handle(batch, which).await?;
         }
         Ok(meant)
     }
@@ -92,7 +97,7 @@ impl<'a> Pass<'a> {
         {
             let is_meant = |it: &Origin| match which {
                 Meant::Chosen(jobs) => jobs.contains(&it.topic, it.partition, it.offset),
-                Meant::Remembered | Meant::All => true,
+                Meant::Remembered | Meant::Counted | Meant::All => true,
             };
             let origin = Origin::of(&found.record).filter(|it| it.queue == self.change.queue && is_meant(it));
             // The others are settled too, so that the next pass needn't read them.
@@ -121,9 +126,9 @@ impl<'a> Pass<'a> {
         Ok(())
     }
 
-    async fn handle(&mut self, mut batch: Vec<Letter>) -> Result<(), Error> {
+    async fn handle(&mut self, mut batch: Vec<Letter>, which: Meant<'_>) -> Result<(), Error> {
         let is_real = !self.change.is_dry_run;
-        if let Some(claimed) = self.claim(&batch).await? {
+        if let Some(claimed) = self.claim(&batch, which).await? {
             let is_busy = |(found, origin): &mut Letter| {
                 origin.is_some()
                     && !claimed.contains(&(found.covered.topic_id, found.covered.partition, found.place().first))
@@ -200,7 +205,7 @@ impl<'a> Pass<'a> {
     }
 
     /// `None` if no claims are needed.
-    async fn claim(&mut self, batch: &[Letter]) -> Result<Option<BTreeSet<(u64, u32, u64)>>, Error> {
+    async fn claim(&mut self, batch: &[Letter], which: Meant<'_>) -> Result<Option<BTreeSet<(u64, u32, u64)>>, Error> {
         let mut wanted = Vec::new();
         for (found, origin) in batch {
             let Some(Origin { topic, partition, offset, .. }) = origin else { continue };
@@ -211,10 +216,9 @@ impl<'a> Pass<'a> {
                 end: offset + 1,
                 ..JobRange::default()
             };
-            wanted.push(pair(
-                found.place(),
-                self.topic(topic).await?.filter(|_| *offset < dlog_client::Offset::MAX.0).map(job),
-            ));
+            // With the job, the queue refuses a letter that it has remembered since the list.
+            let names_job = !matches!(which, Meant::Remembered) && *offset < dlog_client::Offset::MAX.0;
+            wanted.push(pair(found.place(), self.topic(topic).await?.filter(|_| names_job).map(job)));
         }
         if self.change.is_dry_run || self.old_topic.is_some() {
             return Ok(None);
@@ -227,9 +231,7 @@ impl<'a> Pass<'a> {
     async fn topic(&mut self, name: &str) -> Result<Option<(u64, bool)>, Error> {
         if !self.topics.contains_key(name) {
             let found = match self.change.client.admin().describe_topic(name).await {
-                Ok(topic) => {
-                    Some((topic.id, topic.config.get("cleanup.policy").is_some_and(|it| it.contains("compact"))))
-                }
+                Ok(topic) => Some((topic.id, compacts(&topic.config))),
                 Err(error) if error.is_retryable() => return Err(error),
                 Err(_) => None,
             };
@@ -313,6 +315,11 @@ impl<'a> Pass<'a> {
             report.other_readers.extend(groups.into_iter().map(|it| it.group).filter(|name| name != change.queue));
         }
     }
+}
+
+/// Whether a topic with these settings is compacted.
+pub fn compacts(config: &BTreeMap<String, String>) -> bool {
+    config.get("cleanup.policy").is_some_and(|policy| policy.contains("compact"))
 }
 
 /// A job on its way, which a dry run lacks; or why it isn't sent.

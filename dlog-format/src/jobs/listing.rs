@@ -1,5 +1,6 @@
 //! [`Jobs`]: a queue's jobs in one state, one by one.
 
+use super::partitions::Partitions;
 use super::ranges::part;
 use super::records::Records;
 use super::{Known, length};
@@ -33,8 +34,9 @@ pub struct Jobs {
     /// The deaths in each partition, the newest first, and their lowest offset.
     deaths: BTreeMap<(u64, u32), (u64, Vec<Death>)>,
     unread: Records,
-    /// Whether the caller may not read some letters, so that jobs may be missing.
-    pub has_forbidden_letters: bool,
+    partitions: Partitions,
+    /// Why some letters were not read, so that jobs may be missing.
+    pub failure: Option<Error>,
 }
 
 type Key = (u64, u32, u64);
@@ -69,7 +71,7 @@ impl Job {
 }
 
 impl Jobs {
-    pub fn new(client: &Client, known: Known) -> Jobs {
+    pub async fn open(client: &Client, known: Known) -> Jobs {
         let mut deaths = BTreeMap::<_, (u64, Vec<Death>)>::new();
         for death in known.deaths {
             let (topic, partition, first) = death.jobs.as_ref().map(key).unwrap_or_default();
@@ -79,8 +81,11 @@ impl Jobs {
         }
         let with_letters = known.remembered.into_iter().filter_map(|range| Some((range.jobs?, range.letters)));
         let ranges = known.jobs.into_iter().map(|jobs| (jobs, None)).chain(with_letters).collect();
-        let unread = Records::new(client, known.unread);
-        Jobs { client: client.clone(), queue: known.queue, ranges, deaths, unread, has_forbidden_letters: false }
+        let (mut letters, mut partitions) = ([known.counted, known.unread].concat(), Partitions::default());
+        partitions.ask(client, letters.iter().collect()).await;
+        let failure = partitions.remove_failed(&mut letters);
+        let unread = Records::new(client, letters);
+        Jobs { client: client.clone(), queue: known.queue, ranges, deaths, unread, partitions, failure }
     }
 
     pub async fn skip(&mut self, mut count: u64) -> Result<(), Error> {
@@ -124,7 +129,7 @@ impl Jobs {
         loop {
             let found = match self.unread.next().await {
                 Err(error) if error.code() == ErrorCode::PermissionDenied => {
-                    self.has_forbidden_letters = true;
+                    self.failure = Some(error);
                     None
                 }
                 found => found?,
@@ -158,6 +163,12 @@ impl Jobs {
             job.shorten(value_max);
             jobs.push(job);
         }
+        if value_max.is_some() {
+            // Otherwise records and letters could each wait for a timeout.
+            let places =
+                jobs.iter().filter(|job| job.is_remembered).flat_map(|job| job.letter.iter().chain([&job.place]));
+            self.partitions.ask(&self.client, places.collect()).await;
+        }
         let own = |job: &Job| (job.is_remembered && value_max.is_some()).then(|| job.place.clone());
         let keep = |job: &mut Job, record| {
             job.record = Some(record);
@@ -178,7 +189,7 @@ impl Jobs {
         Ok(jobs)
     }
 
-    /// A caller who may not read a topic still sees its jobs.
+    /// Jobs are listed even if their partition is forbidden, or has no leader.
     async fn read_into(
         &mut self,
         jobs: &mut [Job],
@@ -190,8 +201,10 @@ impl Jobs {
             by_topic.entry(place.topic_id).or_default().insert(key(&place), (index, place));
         }
         for places in by_topic.into_values() {
-            let mut records =
-                Records::new(&self.client, Vec::from_iter(places.values().map(|(_, place)| place.clone())));
+            let mut ranges = Vec::from_iter(places.values().map(|(_, place)| place.clone()));
+            self.partitions.ask(&self.client, ranges.iter().collect()).await;
+            self.partitions.remove_failed(&mut ranges);
+            let mut records = Records::new(&self.client, ranges);
             loop {
                 match records.next().await {
                     Ok(Some(found)) => note(&mut jobs[places[&key(&found.place())].0], found.record),

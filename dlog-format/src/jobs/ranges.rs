@@ -21,6 +21,10 @@ impl Offsets {
         before.is_some_and(|((own, _), end)| *own == partition && offset < *end)
     }
 
+    pub fn has_first_of(&self, range: &JobRange) -> bool {
+        self.contains(&range.topic, range.partition, range.first)
+    }
+
     /// The parts of a range that are in the set, and the others.
     pub fn divide(&self, jobs: &JobRange) -> [Vec<JobRange>; 2] {
         let (mut inside, mut outside, mut next) = (Vec::new(), Vec::new(), jobs.first);

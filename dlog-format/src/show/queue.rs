@@ -21,9 +21,11 @@ pub struct QueueJson<'a> {
     settings: SettingsJson<'a>,
     #[serde(flatten)]
     jobs: CountsJson,
-    /// The dead jobs that it remembers, and that were neither retried nor discarded; null before
-    /// feature level 8
+    /// The dead jobs that were neither retried nor discarded; null before feature level 8
     dead_waiting: Option<u64>,
+    /// Whether that may be too low, since some letters have not been read yet
+    #[schema(required = false)]
+    dead_incomplete: bool,
     /// How often a job has died; null before feature level 8
     died: Option<u64>,
     /// For how long its oldest ready job has waited
@@ -194,6 +196,7 @@ impl<'a> QueueJson<'a> {
             settings,
             jobs: CountsJson::new(queue.jobs),
             dead_waiting: queue.dead_waiting,
+            dead_incomplete: queue.is_dead_incomplete,
             died: queue.died,
             oldest_ready_ms: queue.oldest_ready.map(|age| age.as_millis() as u64),
             full: queue.is_full,
@@ -250,6 +253,9 @@ pub fn describe_text(queue: &QueueDescription) -> String {
     if let Some((waiting, died)) = queue.dead_waiting.zip(queue.died) {
         sums[4] =
             if died == waiting { format!("{waiting} dead") } else { format!("{waiting} dead ({died} died in all)") };
+    }
+    if queue.is_dead_incomplete {
+        sums[4].insert_str(0, "at least ");
     }
     let mut text = format!(
         "{}  {}\nlock {}, deliveries {}, max locked {}, retry delay {}, dead letter {}, isolation {}\n",

@@ -73,6 +73,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
             Request::ChangeLetters { change, ranges, .. } => {
                 Answer::ChangedLetters(queue.change_letters(turn, change, &ranges))
             }
+            Request::CountLetters { found, .. } => Answer::Uncounted(queue.count_letters(turn, &found)?),
             Request::Buried { partition, id, result, .. } => {
                 queue.buried(turn, partition, id, result);
                 Answer::Done

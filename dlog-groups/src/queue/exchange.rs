@@ -214,3 +214,23 @@ pub struct Buried {
     #[prost(message, repeated, tag = "5")]
     pub jobs: Vec<Span>,
 }
+
+/// Asks the leader of a dead-letter topic's partition for the letters of a queue.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct LetterSearch {
+    #[prost(string, tag = "1")]
+    pub queue: String,
+    #[prost(message, required, tag = "2")]
+    pub span: Span,
+}
+
+/// The answer to a [`LetterSearch`].
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct LettersFound {
+    /// The first part of the span. It is empty at the end of the log.
+    #[prost(message, required, tag = "1")]
+    pub read: Span,
+    /// The queue's letters in it, in their order.
+    #[prost(message, repeated, tag = "2")]
+    pub letters: Vec<Span>,
+}

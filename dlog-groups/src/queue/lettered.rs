@@ -1,32 +1,33 @@
 //! What a queue does with the dead jobs that have letters.
 
-use super::exchange::{Buried, Span};
+use super::exchange::{Buried, LettersFound, Span};
 use super::request::{LetterChange, LetterPage, LetterRange};
-use super::{PAGE_RANGES_MAX, Queue, Turn};
+use super::{PAGE_RANGES_MAX, QUEUE_DEAD_RANGES_MAX, Queue, Turn};
+use crate::error::GroupError;
 use crate::message::{Fate, Message};
 use crate::request::Partition;
 use dlog_core::TopicId;
+use std::ops::Range;
 use std::time::Duration;
 
 /// How long a letter is left to the retry that has claimed it. A new coordinator knows no claims.
 const CLAIM_LASTS: Duration = Duration::from_secs(60);
 const CLAIMS_MAX: usize = 100_000;
+/// Counted letters leave the other half of a queue's room to the jobs that die later.
+const COUNTED_BELOW_RANGES: usize = QUEUE_DEAD_RANGES_MAX / 2;
 
 impl Queue {
     /// Comes before the jobs stop dying, so that no prefix of the step loses one.
     pub(super) fn note_letters(&mut self, turn: &mut Turn<'_>, Buried { letters, jobs, .. }: &Buried) {
-        let Some(letters) = letters.filter(|_| self.stores_letters) else { return };
+        // A tail proves that the upgrade is finished, even if this node's catalogue is behind.
+        let Some(letters) = letters.filter(|_| self.stores_letters || !self.letters.tails.is_empty()) else { return };
         if !(self.definition.settings.remembers && self.keeps_dead()) {
             return self.letters.pass(turn.changes, letters);
         }
         let mut first = letters.first;
         for jobs in jobs {
             let end = first + (jobs.end - jobs.first);
-            self.letters.remember(
-                turn.changes,
-                LetterRange { letters: Span { first, end, ..letters }, jobs: Some(*jobs) },
-                false,
-            );
+            self.letters.remember(turn.changes, LetterRange::new(Span { first, end, ..letters }, Some(*jobs)), false);
             first = end;
         }
     }
@@ -38,8 +39,23 @@ impl Queue {
         if from.is_none() {
             page.tails = self.letters.tails.iter().map(|(partition, tail)| (*partition, tail.first)).collect();
             page.deaths = self.deaths.0.values().rev().cloned().collect();
+            page.has_history = self.letters.tails.values().any(|tail| tail.has_history);
         }
         page
+    }
+
+    /// Returns the next offsets to read in that partition.
+    pub(crate) fn count_letters(
+        &mut self,
+        turn: &mut Turn<'_>,
+        found: &LettersFound,
+    ) -> Result<Range<u64>, GroupError> {
+        let has_room = self.may_keep_dead && self.dead_ranges() < COUNTED_BELOW_RANGES;
+        if !has_room && !found.letters.is_empty() {
+            return Err(GroupError::Full);
+        }
+        self.letters.count(turn.changes, found);
+        Ok(self.letters.uncounted(found.read.partition()))
     }
 
     /// Returns the parts that have changed.
@@ -80,11 +96,13 @@ impl Queue {
         changed
     }
 
-    /// The letter of a job that is still dying will be noted in a moment.
-    fn may_claim(&self, LetterRange { letters, jobs }: &LetterRange) -> bool {
+    /// A caller names the job if it knows that only from the letter. The job may be dying, or be
+    /// remembered by now, and must then be retried in place.
+    fn may_claim(&self, LetterRange { letters, jobs, .. }: &LetterRange) -> bool {
         let is_dying = |jobs: Span| self.ledgers.get(&jobs.partition()).is_some_and(|it| it.is_dying(jobs.offsets()));
         let is_free = self.claims.len() < CLAIMS_MAX && !self.claims.contains_key(letters);
-        is_free && self.letters.waits(*letters) && !jobs.is_some_and(is_dying)
+        let is_remembered = self.letters.within(*letters).iter().any(|range| range.jobs.is_some());
+        is_free && self.letters.waits(*letters) && !jobs.is_some_and(|jobs| is_remembered || is_dying(jobs))
     }
 
     fn retry_in_place(&mut self, turn: &mut Turn<'_>, letters: Span) -> Vec<LetterRange> {
@@ -101,7 +119,7 @@ impl Queue {
     /// seek, a restore, and a step of which only a prefix was committed.
     pub(crate) fn forget_revived(&mut self, turn: &mut Turn<'_>) {
         let mut revived = Vec::new();
-        for LetterRange { letters, jobs } in self.letters.from((Span::default().partition(), 0)) {
+        for LetterRange { letters, jobs, .. } in self.letters.from((Span::default().partition(), 0)) {
             let Some((jobs, ledger)) = jobs.and_then(|jobs| Some((jobs, self.ledgers.get(&jobs.partition())?))) else {
                 continue;
             };
@@ -124,24 +142,31 @@ impl Queue {
 
     /// The jobs of deleted letters are kept as those that never had any.
     fn expire_letters(&mut self, turn: &mut Turn<'_>, deleted: Span) {
-        for LetterRange { letters, jobs } in self.letters.within(deleted) {
+        for LetterRange { letters, jobs, is_counted } in self.letters.within(deleted) {
             match jobs {
                 Some(jobs) if self.ledgers.contains_key(&jobs.partition()) => {
                     self.with(turn, jobs.partition(), |ledger, step| ledger.keep_finished(step, jobs.offsets()));
                 }
-                Some(span) => self.drop_without_topic(turn, span),
+                Some(jobs) => self.drop_jobs(turn, jobs, "their topic and their letters were deleted"),
+                None if is_counted && self.definition.settings.remembers => {
+                    self.drop_jobs(turn, letters, "the queue knew them only by these letters, which were deleted");
+                }
                 None => {}
             }
-            self.letters.settle(turn.changes, letters);
+            self.letters.cut(turn.changes, letters);
         }
     }
 
     /// Any partition can count them, since only the sum is shown.
-    fn drop_without_topic(&mut self, turn: &mut Turn<'_>, span: Span) {
+    fn drop_jobs(&mut self, turn: &mut Turn<'_>, span: Span, reason: &str) {
         if let Some(partition) = self.ledgers.keys().next_back().copied() {
-            self.with(turn, partition, |ledger, step| ledger.count_dropped(step, span.end - span.first));
+            self.with(turn, partition, |ledger, step| {
+                ledger.count_dropped(step, span.end - span.first);
+                // No prefix of the step may lack both the letters and their count.
+                ledger.save(step);
+            });
         }
-        let fate = Fate::Dead { reason: "their topic and their letters were deleted".to_owned(), is_kept: false };
+        let fate = Fate::Dead { reason: reason.to_owned(), is_kept: false };
         turn.messages.push(Message::GivenUp { queue: self.name.clone(), span, fate });
     }
 

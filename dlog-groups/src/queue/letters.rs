@@ -1,47 +1,65 @@
 //! [`Letters`]: which offsets of dead-letter topics may have letters of a queue that aren't settled.
 //!
 //! Each partition of such a topic has a *tail*, from which on nothing is known. Below it, a letter
-//! waits only if it is in a range. A range either names the jobs of its letters, which the queue
-//! then *remembers*, or it has to be read: other queues' letters may be in it too. So a queue that
-//! knows nothing, as after an upgrade, takes all its letters for waiting.
+//! waits only if it is in a range. There are three kinds of ranges:
+//!
+//! - A *remembered* one names the jobs of its letters.
+//! - An *unread* one may have other queues' letters too.
+//! - A *counted* one was read, and has only this queue's letters.
+//!
+//! So a queue that knows nothing, as after an upgrade, takes all its letters for waiting.
 //!
 //! The driver may commit only the first changes of a step. They are in an order in which that loses
 //! no waiting letter.
 
-use super::exchange::Span;
+use super::exchange::{LettersFound, Span};
 use super::request::LetterRange;
 use super::stored::{LettersValue, TailValue, letters_key, tail_key};
 use crate::changes::Change;
 use crate::request::Partition;
 use prost::Message as _;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-/// Invariants: no ranges overlap; each is below its tail; `remembered` is the number of their jobs.
+/// Invariants: no ranges overlap; each is below its tail; the last three fields follow from the ranges.
 pub(super) struct Letters {
     queue: String,
     ranges: BTreeMap<(Partition, u64), LetterRange>,
     pub(super) tails: BTreeMap<Partition, TailValue>,
     pub(super) remembered: u64,
+    pub(super) counted: u64,
+    /// The keys of the unread ranges.
+    unread: BTreeSet<(Partition, u64)>,
 }
 
 impl LetterRange {
+    /// Without jobs, it is unread.
+    pub fn new(letters: Span, jobs: Option<Span>) -> LetterRange {
+        LetterRange { letters, jobs, is_counted: false }
+    }
+
     /// The part with the letters at these offsets.
     pub fn part(self, offsets: Range<u64>) -> LetterRange {
         let (first, end) = (offsets.start.max(self.letters.first), offsets.end.min(self.letters.end));
         let job_of = |jobs: Span, letter: u64| jobs.first + (letter - self.letters.first);
         let jobs = self.jobs.map(|jobs| Span { first: job_of(jobs, first), end: job_of(jobs, end), ..jobs });
-        LetterRange { letters: Span { first, end, ..self.letters }, jobs }
+        LetterRange { letters: Span { first, end, ..self.letters }, jobs, ..self }
     }
 
-    fn job_count(&self) -> u64 {
-        self.jobs.map_or(0, |jobs| jobs.end - jobs.first)
+    fn is_unread(&self) -> bool {
+        self.jobs.is_none() && !self.is_counted
+    }
+
+    /// The number of dead jobs that it is known to have.
+    pub fn job_count(&self) -> u64 {
+        if self.is_unread() { 0 } else { self.letters.end - self.letters.first }
     }
 }
 
 impl Letters {
     pub(super) fn new(queue: &str) -> Letters {
-        Letters { queue: queue.to_owned(), ranges: BTreeMap::new(), tails: BTreeMap::new(), remembered: 0 }
+        let (ranges, tails, unread) = Default::default();
+        Letters { queue: queue.to_owned(), ranges, tails, remembered: 0, counted: 0, unread }
     }
 
     /// Takes the stored ranges in their order, and completes a half-written step.
@@ -99,7 +117,7 @@ impl Letters {
         self.cut(changes, range.letters);
         self.put(changes, range);
         let (first, is_complete) = (tail.first.max(range.letters.end), !is_restored);
-        self.set_tail(changes, partition, TailValue { first, is_complete });
+        self.set_tail(changes, partition, TailValue { first, is_complete, has_history: true });
     }
 
     /// Notes new letters whose jobs it doesn't remember. That usually needs no write.
@@ -116,8 +134,35 @@ impl Letters {
         let (partition, tail) = (letters.partition(), self.tail(letters.partition()));
         let settled = self.cut(changes, letters);
         self.keep_unread(changes, Span::new(partition, tail.first..letters.first));
-        self.set_tail(changes, partition, TailValue { first: tail.first.max(letters.end), ..tail });
+        self.set_tail(changes, partition, TailValue { first: tail.first.max(letters.end), has_history: true, ..tail });
         settled
+    }
+
+    /// The first offsets of a partition at which letters may wait that no count has.
+    pub(super) fn uncounted(&self, partition: Partition) -> Range<u64> {
+        if let Some(key) = self.unread.range((partition, 0)..=(partition, u64::MAX)).next() {
+            return self.ranges[key].letters.offsets();
+        }
+        let tail = self.tail(partition);
+        tail.first..if tail.is_complete { tail.first } else { u64::MAX }
+    }
+
+    /// Replaces unread offsets with the letters that were found there. Letters that were settled or
+    /// remembered since the read stay so.
+    pub(super) fn count(&mut self, changes: &mut Vec<Change>, LettersFound { read, letters }: &LettersFound) {
+        if read.offsets().is_empty() {
+            return;
+        }
+        let (partition, tail) = (read.partition(), self.tail(read.partition()));
+        if !tail.is_complete && tail.first < read.end {
+            self.keep_unread(changes, Span::new(partition, tail.first..read.end));
+            self.set_tail(changes, partition, TailValue { first: read.end, ..tail });
+        }
+        for unread in self.within(*read).into_iter().filter(LetterRange::is_unread) {
+            let parts = letters.iter().map(|own| LetterRange { is_counted: true, ..unread.part(own.offsets()) });
+            let counted = Vec::from_iter(parts.filter(|part| !part.letters.offsets().is_empty()));
+            self.replace(changes, unread.letters, &counted);
+        }
     }
 
     /// Forgets a partition whose ranges are gone.
@@ -135,37 +180,56 @@ impl Letters {
 
     fn keep_unread(&mut self, changes: &mut Vec<Change>, letters: Span) {
         if letters.first < letters.end {
-            self.put(changes, LetterRange { letters, jobs: None });
+            self.put(changes, LetterRange::new(letters, None));
         }
     }
 
-    /// Takes a span out of the ranges. The later part of a split one is written first.
-    fn cut(&mut self, changes: &mut Vec<Change>, span: Span) -> Vec<LetterRange> {
+    /// Takes a span out of the ranges, and returns the parts that it had.
+    pub(super) fn cut(&mut self, changes: &mut Vec<Change>, span: Span) -> Vec<LetterRange> {
         let parts = if span.first < span.end { self.within(span) } else { Vec::new() };
-        for LetterRange { letters, .. } in &parts {
-            let key = *self.ranges.range(..=(span.partition(), letters.first)).next_back().expect("it has this part").0;
-            let whole = self.ranges.remove(&key).expect("it was just found");
-            self.remembered -= whole.job_count();
-            if letters.end < whole.letters.end {
-                self.put(changes, whole.part(letters.end..u64::MAX));
-            }
-            match whole.letters.first < letters.first {
-                true => self.put(changes, whole.part(0..letters.first)),
-                false => changes.push((letters_key(&self.queue, key.0, key.1), None)),
-            }
-        }
+        parts.iter().for_each(|part| self.replace(changes, part.letters, &[]));
         parts
     }
 
-    fn put(&mut self, changes: &mut Vec<Change>, range @ LetterRange { letters, jobs }: LetterRange) {
-        let value = LettersValue { length: letters.end - letters.first, jobs };
+    /// Replaces a part of one range. Later pieces are written first, since a load ends each range
+    /// where the next begins.
+    fn replace(&mut self, changes: &mut Vec<Change>, part: Span, pieces: &[LetterRange]) {
+        let key = *self.ranges.range(..=(part.partition(), part.first)).next_back().expect("it has this part").0;
+        let whole = self.unlink(key);
+        if part.end < whole.letters.end {
+            self.put(changes, whole.part(part.end..u64::MAX));
+        }
+        pieces.iter().rev().for_each(|piece| self.put(changes, *piece));
+        if whole.letters.first < part.first {
+            self.put(changes, whole.part(0..part.first));
+        }
+        if !self.ranges.contains_key(&key) {
+            changes.push((letters_key(&self.queue, key.0, key.1), None));
+        }
+    }
+
+    fn put(&mut self, changes: &mut Vec<Change>, range @ LetterRange { letters, jobs, is_counted }: LetterRange) {
+        let value = LettersValue { length: letters.end - letters.first, jobs, is_counted };
         changes.push((letters_key(&self.queue, letters.partition(), letters.first), Some(value.encode_to_vec())));
         self.link(range);
     }
 
     fn link(&mut self, range: LetterRange) {
-        self.remembered += range.job_count();
-        self.ranges.insert((range.letters.partition(), range.letters.first), range);
+        let key = (range.letters.partition(), range.letters.first);
+        *self.sum_of(&range) += range.job_count();
+        self.unread.extend(range.is_unread().then_some(key));
+        self.ranges.insert(key, range);
+    }
+
+    fn unlink(&mut self, key: (Partition, u64)) -> LetterRange {
+        let range = self.ranges.remove(&key).expect("it is a range's key");
+        *self.sum_of(&range) -= range.job_count();
+        self.unread.remove(&key);
+        range
+    }
+
+    fn sum_of(&mut self, range: &LetterRange) -> &mut u64 {
+        if range.is_counted { &mut self.counted } else { &mut self.remembered }
     }
 
     fn set_tail(&mut self, changes: &mut Vec<Change>, partition: Partition, tail: TailValue) {

@@ -68,8 +68,8 @@ impl Stored {
     fn load_letters(&mut self, state: &impl StateView) -> Option<()> {
         for (key, value) in state.scan(LETTERS) {
             let (name, partition, first) = stored::range_of(LETTERS, &key)?;
-            let LettersValue { length, jobs } = LettersValue::decode(value).ok()?;
-            let range = LetterRange { letters: Span::new(partition, first..first + length), jobs };
+            let LettersValue { length, jobs, is_counted } = LettersValue::decode(value).ok()?;
+            let range = LetterRange { letters: Span::new(partition, first..first + length), jobs, is_counted };
             match self.queues.contains_key(name) {
                 true => self.letters.entry(name.to_owned()).or_default().push(range),
                 false => self.orphans.push(key.to_vec()),

@@ -1,11 +1,12 @@
 //! The requests about queues, and their answers.
 
-use super::exchange::{Buried, Exchange, Exchanged, Setter, Span};
+use super::exchange::{Buried, Exchange, Exchanged, LettersFound, Setter, Span};
 use super::stored::Death;
 use crate::request::{CommittedOffset, Partition};
 use dlog_core::TopicId;
 use dlog_core::queue::Settings;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::time::Duration;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -52,6 +53,11 @@ pub enum Request {
         change: LetterChange,
         ranges: Vec<LetterRange>,
     },
+    /// Answered with [`Answer::Uncounted`], or refused as full. It needs level 8.
+    CountLetters {
+        queue: String,
+        found: LettersFound,
+    },
     /// The result of a [`Burial`](super::exchange::Burial). It gets no answer itself.
     Buried {
         queue: String,
@@ -82,6 +88,7 @@ impl Request {
             | Request::ChangeDead { queue, .. }
             | Request::Letters { queue, .. }
             | Request::ChangeLetters { queue, .. }
+            | Request::CountLetters { queue, .. }
             | Request::Buried { queue, .. }
             | Request::Beat(Beat { queue, .. })
             | Request::Assign { queue, .. } => queue,
@@ -113,6 +120,8 @@ pub struct LetterRange {
     pub letters: Span,
     /// If the queue remembers them: one job for each letter.
     pub jobs: Option<Span>,
+    /// Whether it has no jobs, and a node has found one of the queue's letters at each offset.
+    pub is_counted: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -139,6 +148,8 @@ pub struct LetterPage {
     pub tails: BTreeMap<Partition, u64>,
     /// On the first page: the newest first.
     pub deaths: Vec<Death>,
+    /// On the first page: whether the queue has ever remembered or settled a letter.
+    pub has_history: bool,
 }
 
 /// Neighbouring jobs with the same history.
@@ -203,6 +214,8 @@ pub enum Answer {
     Changed(u64),
     Letters(LetterPage),
     ChangedLetters(Vec<LetterRange>),
+    /// The next offsets to read in that partition.
+    Uncounted(Range<u64>),
     /// To a [`Request::Beat`] of a member that stays: its topics.
     Subscribed {
         topics: BTreeSet<String>,
@@ -237,6 +250,10 @@ pub struct Status {
     pub remembered: u64,
     /// The first offset that may have a waiting letter, in the partitions that have ranges.
     pub first_letters: Vec<(Partition, u64)>,
+    /// The waiting letters that were counted, since it doesn't remember their jobs.
+    pub counted: u64,
+    /// The next offsets to read in each partition of letters that it knows. They may be none.
+    pub uncounted: BTreeMap<Partition, Range<u64>>,
 }
 
 /// A queue's state in one partition.

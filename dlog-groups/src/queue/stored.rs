@@ -66,6 +66,8 @@ pub(super) struct LettersValue {
     pub(super) length: u64,
     #[prost(message, optional, tag = "2")]
     pub(super) jobs: Option<Span>,
+    #[prost(bool, tag = "3")]
+    pub(super) is_counted: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, prost::Message)]
@@ -75,6 +77,9 @@ pub(super) struct TailValue {
     /// Whether each letter that was finished has been remembered since `first` last moved.
     #[prost(bool, tag = "2")]
     pub(super) is_complete: bool,
+    /// Whether a letter was remembered or settled here. Counting doesn't set it.
+    #[prost(bool, tag = "3")]
+    pub(super) has_history: bool,
 }
 
 /// Jobs that have died together.

@@ -59,6 +59,11 @@ impl GroupApi {
         GroupApi { context, metadata, closing: CancellationToken::new(), passes_on: false }
     }
 
+    /// The same with all groups of the cluster, for this node's own requests.
+    pub(super) fn forwarding(&self) -> GroupApi {
+        GroupApi { passes_on: true, ..self.clone() }
+    }
+
     pub fn context(&self) -> &Arc<NodeContext> {
         &self.context
     }

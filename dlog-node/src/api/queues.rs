@@ -3,10 +3,13 @@
 
 mod calls;
 mod configure;
+mod counting;
 pub(super) mod dead_letters;
 mod jobs;
 mod letters;
 mod lines;
+pub(crate) mod monitor;
+mod old_progress;
 mod presets;
 mod starts;
 mod take;

@@ -22,7 +22,7 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 
 /// How often the lag is measured for `/metrics` and the cluster's health.
-const MEASURE_EVERY: Duration = Duration::from_secs(10);
+pub const MEASURE_EVERY: Duration = Duration::from_secs(10);
 
 impl TopicLag {
     /// Adds a partition that the group has read up to `offset`, or hasn't begun.
@@ -181,7 +181,6 @@ pub async fn keep_measuring(context: Arc<NodeContext>) {
     loop {
         tokio::time::sleep(MEASURE_EVERY).await;
         measure(&context).await;
-        super::queues::measure(&context).await;
     }
 }
 

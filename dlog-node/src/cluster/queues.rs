@@ -1,14 +1,17 @@
 //! Counts the jobs of the queues that this node coordinates, for their descriptions, metrics and
 //! health.
 
+mod letters;
+
+pub use letters::letter_topics;
+
 use super::unread::{self, Place};
 use crate::base::clock::wall_clock;
 use crate::state::context::NodeContext;
 use crate::state::groups::{Groups, MeasuredQueue};
-use dlog_core::queue::progress_for;
 use dlog_core::{Offset, text};
 use dlog_groups::queue::exchange::{Exchange, Offer, Span};
-use dlog_groups::queue::{Answer, Definition, LetterChange, LetterRange, Progress, Request, Status};
+use dlog_groups::queue::{Answer, Definition, LetterChange, Progress, Request, Status};
 use dlog_groups::request::Partition;
 use dlog_protocol::v1::{
     DescribeQueueResponse, JobCounts, NodeTrouble, QueueDefinition, QueuePartition, UnreadRecords,
@@ -71,15 +74,13 @@ pub async fn survey(context: &Arc<NodeContext>, mut queues: Vec<(String, Status)
     let catalogue = context.catalogue();
     let find = async |queues: &[(String, Status)]| {
         let parts = queues.iter().flat_map(|(_, status)| parts(&catalogue, status));
-        let letters =
-            queues.iter().flat_map(|(_, status)| &status.first_letters).filter_map(|it| place_of(&catalogue, *it));
+        let letters = queues.iter().flat_map(|(_, status)| letters::places(&catalogue, status));
         unread::find(context, parts.map(|part| part.place).chain(letters).collect()).await
     };
     let mut found = find(&queues).await;
     let mut has_moved = false;
     for (queue, known) in &mut queues {
-        let ranges =
-            Vec::from_iter(known.first_letters.iter().filter_map(|it| deleted_letters(&catalogue, *it, &found)));
+        let ranges = letters::deleted(&catalogue, known, &found);
         if !ranges.is_empty() {
             ask(context, Request::ChangeLetters { queue: queue.clone(), change: LetterChange::Expire, ranges }).await;
             *known = status(context, queue).await.unwrap_or_else(|| known.clone());
@@ -96,30 +97,7 @@ pub async fn survey(context: &Arc<NodeContext>, mut queues: Vec<(String, Status)
     if has_moved {
         found = find(&queues).await;
     }
-    queues.into_iter().map(|(queue, status)| describe(&queue, parts(&catalogue, &status), status, &found)).collect()
-}
-
-fn place_of(catalogue: &Catalogue, ((topic, index), offset): (Partition, u64)) -> Option<Place> {
-    Some((catalogue.partitions_of(topic).find(|info| info.index == index)?.log, Offset(offset)))
-}
-
-/// The deleted part of a dead-letter topic's partition, if a queue's first letter is in it.
-fn deleted_letters(
-    catalogue: &Catalogue,
-    first: (Partition, u64),
-    found: &BTreeMap<Place, UnreadRecords>,
-) -> Option<LetterRange> {
-    let log_start = match catalogue.was_topic_deleted(first.0.0) {
-        true => Offset::MAX.0,
-        false => found.get(&place_of(catalogue, first)?)?.log_start,
-    };
-    (log_start > first.1).then(|| LetterRange { letters: Span::new(first.0, 0..log_start), jobs: None })
-}
-
-/// Whether the queue only notes how far an older command has sent another one's letters back.
-fn is_bookkeeping(queue: &str, status: &Status) -> bool {
-    let is_unused = |it: &Progress| it.unfinished() + it.dead + it.revived == 0;
-    progress_for(queue).is_some() && status.partitions.values().all(is_unused)
+    queues.into_iter().map(|(queue, status)| describe(&queue, &catalogue, status, &found)).collect()
 }
 
 /// An offer that tells a queue of a log start that has passed its own, or a dead job.
@@ -130,11 +108,22 @@ fn overtaken(part: Part, found: &BTreeMap<Place, UnreadRecords>) -> Option<Offer
     Some(Offer { name: part.name, span, stable_end: found.log_start, hidden: found.hidden_below_start })
 }
 
-fn describe(queue: &str, parts: Vec<Part>, status: Status, found: &BTreeMap<Place, UnreadRecords>) -> MeasuredQueue {
-    let mut measured = MeasuredQueue { kept: status.remembered, ..MeasuredQueue::default() };
+fn describe(
+    queue: &str,
+    catalogue: &Catalogue,
+    status: Status,
+    found: &BTreeMap<Place, UnreadRecords>,
+) -> MeasuredQueue {
+    let mut measured = MeasuredQueue {
+        kept: status.remembered + status.counted,
+        counted: status.counted,
+        uncounted: letters::uncounted(catalogue, &status, found),
+        letter_topics: letter_topics(catalogue, &status),
+        ..MeasuredQueue::default()
+    };
     let mut sum = JobCounts { ready: Some(0), ..JobCounts::default() };
     let mut partitions = Vec::new();
-    for Part { name, partition, progress, place } in parts {
+    for Part { name, partition, progress, place } in parts(catalogue, &status) {
         measured.kept += progress.kept;
         measured.died += progress.dead + progress.revived;
         measured.dropped += progress.dropped;
@@ -159,18 +148,17 @@ fn describe(queue: &str, parts: Vec<Part>, status: Status, found: &BTreeMap<Plac
     let definition = Some(definition(queue, status.definition));
     let described =
         DescribeQueueResponse { definition, jobs: Some(sum), partitions, full: status.is_full, hidden_topics: 0 };
-    MeasuredQueue { described, ..measured }
+    // The jobs of restored and mirrored letters have died elsewhere.
+    MeasuredQueue { described, died: measured.died.max(measured.kept), ..measured }
 }
 
-/// Surveys all queues here, for [`Groups::queues`].
-pub async fn measure(context: &Arc<NodeContext>) {
+/// Surveys all queues here.
+pub async fn survey_all(context: &Arc<NodeContext>) -> Vec<MeasuredQueue> {
     let mut queues = Vec::new();
     for listed in Groups::list_here(context, None).await.into_values().flatten().filter(|listed| listed.is_queue) {
-        let status = status(context, &listed.group).await.filter(|status| !is_bookkeeping(&listed.group, status));
-        queues.extend(status.map(|status| (listed.group, status)));
+        queues.extend(status(context, &listed.group).await.map(|status| (listed.group, status)));
     }
-    let described = if queues.is_empty() { Vec::new() } else { survey(context, queues).await };
-    *context.groups.described_queues.lock().expect("no holder panics") = Arc::new(described);
+    if queues.is_empty() { Vec::new() } else { survey(context, queues).await }
 }
 
 /// A warning's code, detail and next step.
@@ -193,7 +181,7 @@ pub fn issues(context: &NodeContext) -> Vec<NodeTrouble> {
         });
         issues.take(REASONS_PER_CODE_MAX)
     };
-    [uncopied, full, lost, dropped, dead, behind].into_iter().flat_map(of_kind).collect()
+    [uncopied, full, lost, dropped, dead, uncounted, behind].into_iter().flat_map(of_kind).collect()
 }
 
 fn uncopied(queue: &str, MeasuredQueue { described, .. }: &MeasuredQueue) -> Option<Warning> {
@@ -228,7 +216,7 @@ fn dropped(queue: &str, measured: &MeasuredQueue) -> Option<Warning> {
         return None;
     }
     let detail = format!(
-        "{} dead jobs can't be retried: their records and any letters were deleted, it had no room for them, or the upgrade to 0.6 wasn't finished",
+        "{} dead jobs can't be retried: their records or letters were deleted, it had no room for them, or the upgrade to 0.6 wasn't finished",
         measured.dropped
     );
     let settings = &measured.described.definition.as_ref()?.settings;
@@ -240,9 +228,23 @@ fn dropped(queue: &str, measured: &MeasuredQueue) -> Option<Warning> {
 }
 
 fn dead(queue: &str, measured: &MeasuredQueue) -> Option<Warning> {
-    let detail = format!("it has {} dead jobs", Some(measured.kept).filter(|kept| *kept > 0)?);
+    let mut detail = format!("it has {} dead jobs", Some(measured.kept).filter(|kept| *kept > 0)?);
+    if measured.counted > 0 {
+        detail += &format!(", and knows {} of them only by their letters", measured.counted);
+    }
     let [retry, discard] = ["dlog queue retry", "dlog queue discard"].map(|it| text::command(it, &[queue], "--dead"));
     Some(("queue_dead_jobs", detail, format!("remove the cause, and run {retry}; or give them up with {discard}")))
+}
+
+fn uncounted(queue: &str, measured: &MeasuredQueue) -> Option<Warning> {
+    let why = measured.counting_trouble.as_ref()?;
+    let detail = format!("it may have dead jobs whose letters are not counted, and expire without a warning: {why}");
+    let list = text::command("dlog queue jobs", &[queue], "--state dead");
+    Some((
+        "queue_dead_letters_uncounted",
+        detail,
+        format!("if this lasts, remove that cause; {list} reads all letters"),
+    ))
 }
 
 fn behind(queue: &str, measured: &MeasuredQueue) -> Option<Warning> {

@@ -11,6 +11,7 @@ use dlog_protocol::tls::{self, TlsClient};
 use dlog_protocol::v1::dead_jobs_client::DeadJobsClient;
 use dlog_protocol::v1::groups_client::GroupsClient;
 use dlog_protocol::v1::jobs_client::JobsClient;
+use dlog_protocol::v1::letter_peer_client::LetterPeerClient;
 use dlog_protocol::v1::members_client::MembersClient;
 use dlog_protocol::v1::peer_client::PeerClient;
 use dlog_protocol::v1::queue_peer_client::QueuePeerClient;
@@ -139,6 +140,11 @@ impl PeerPool {
     /// `unavailable` if its address is unknown.
     pub fn queue_peer(&self, node: NodeId) -> Result<QueuePeerClient<Channel>, ErrorDetail> {
         self.channel_of(node, Lane::Queues).map(services::queue_peer_client)
+    }
+
+    /// As [`PeerPool::queue_peer`].
+    pub fn letter_peer(&self, node: NodeId) -> Result<LetterPeerClient<Channel>, ErrorDetail> {
+        self.channel_of(node, Lane::Queues).map(services::letter_peer_client)
     }
 
     /// A call that only nodes of this cluster answer.

@@ -9,6 +9,7 @@ use coordinator::{Asked, Task, Waiting};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::limits::COORDINATORS;
 use dlog_core::{LogId, MonotonicTime, PartitionIndex, ReplicaId, Term};
+use dlog_groups::queue::exchange::Span;
 use dlog_groups::transactions::Described;
 use dlog_groups::{Answer, GroupError, Request, coordinator_of};
 use dlog_protocol::v1::DescribeQueueResponse;
@@ -59,8 +60,16 @@ pub struct TopicLag {
 #[derive(Clone, Debug, Default)]
 pub struct MeasuredQueue {
     pub described: DescribeQueueResponse,
-    /// The dead jobs that it remembers, with and without letters.
+    /// The dead jobs that wait, with and without letters.
     pub kept: u64,
+    /// Those of them that it knows only by their letters.
+    pub counted: u64,
+    /// The offsets of dead-letter topics that may have further ones.
+    pub uncounted: Vec<Span>,
+    /// Why the last attempt to count those didn't finish.
+    pub counting_trouble: Option<String>,
+    /// Its dead-letter topic, and the former ones that it knows.
+    pub letter_topics: Vec<String>,
     /// How often a job has died.
     pub died: u64,
     /// The dead jobs that can't be retried, and when that last grew.

@@ -14,7 +14,7 @@ use dlog_node::auth::Caller;
 use dlog_protocol::services;
 use dlog_protocol::v1::peer_server::PeerServer;
 use dlog_protocol::v1::{
-    dead_jobs_server, groups_server, jobs_server, members_server, queue_peer_server, queues_server,
+    dead_jobs_server, groups_server, jobs_server, letter_peer_server, members_server, queue_peer_server, queues_server,
     recovery_peer_server, transactions_server,
 };
 use std::convert::Infallible;
@@ -58,6 +58,9 @@ impl PeerRoutes {
             }
             queue_peer_server::SERVICE_NAME => {
                 self.api.queues().map(|queues| services::queue_peer_server(QueuesService(queues)).call(request))
+            }
+            letter_peer_server::SERVICE_NAME => {
+                self.api.queues().map(|queues| services::letter_peer_server(QueuesService(queues)).call(request))
             }
             recovery_peer_server::SERVICE_NAME => {
                 return services::recovery_peer_server(PeerService(self.api.clone())).call(request);

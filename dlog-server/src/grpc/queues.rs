@@ -1,4 +1,4 @@
-//! The services `Queues`, `Jobs`, `DeadJobs` and `QueuePeer`.
+//! The services `Queues`, `Jobs`, `DeadJobs`, `QueuePeer` and `LetterPeer`.
 
 use super::callers::caller;
 use super::status::respond;
@@ -7,6 +7,7 @@ use dlog_node::api::queues::QueueApi;
 use dlog_protocol::dead_letter::BASE_OFFSET_HEADER;
 use dlog_protocol::v1::dead_jobs_server::DeadJobs;
 use dlog_protocol::v1::jobs_server::Jobs;
+use dlog_protocol::v1::letter_peer_server::LetterPeer;
 use dlog_protocol::v1::queue_peer_server::QueuePeer;
 use dlog_protocol::v1::queues_server::Queues;
 use dlog_protocol::{ClusterId, v1};
@@ -110,5 +111,12 @@ impl QueuePeer for QueuesService {
 
     async fn locate(&self, request: Request<v1::LocateRequest>) -> Answer<v1::LocateResponse> {
         self.for_peer(request, async |topics| Ok(self.0.locate(&topics).await)).await
+    }
+}
+
+#[tonic::async_trait]
+impl LetterPeer for QueuesService {
+    async fn search(&self, request: Request<v1::QueueMessage>) -> Answer<v1::QueueMessage> {
+        self.for_peer(request, async |message| self.0.answer_search(&message).await).await
     }
 }

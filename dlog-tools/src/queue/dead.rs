@@ -72,7 +72,7 @@ pub async fn list(args: JobsArgs) -> anyhow::Result<Exit> {
         State::Dying => JobState::Dying,
     };
     let known = Known::find(&client.admin(), queue, state, u64::MAX).await.with_context(cannot)?;
-    let (hidden, mut jobs, mut rows) = (known.hidden, Jobs::new(&client, known), Vec::new());
+    let (hidden, mut jobs, mut rows) = (known.hidden, Jobs::open(&client, known).await, Vec::new());
     while let Some(page) = Some(jobs.page(JOBS_AT_ONCE, None).await.with_context(cannot)?).filter(|it| !it.is_empty()) {
         if args.output.is_json() {
             page.iter().try_for_each(|job| out::json(&ListedJobJson::new(job)))?;
@@ -87,10 +87,10 @@ pub async fn list(args: JobsArgs) -> anyhow::Result<Exit> {
     if hidden > 0 {
         out::note(format!("{hidden} jobs are left out, since this login may not see their topics"));
     }
-    if jobs.has_forbidden_letters {
-        out::note("jobs may be missing, since this login may not read the dead-letter topic");
+    if let Some(error) = &jobs.failure {
+        out::note(format!("jobs may be missing, since the dead-letter topic can't be read: {error}"));
     }
-    Ok(if hidden > 0 || jobs.has_forbidden_letters { Exit::Failed } else { Exit::Done })
+    Ok(if hidden > 0 || jobs.failure.is_some() { Exit::Failed } else { Exit::Done })
 }
 
 /// Neighbours with the same history share a row.

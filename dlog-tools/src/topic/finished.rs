@@ -1,7 +1,7 @@
 //! Finds how far all queues and groups have finished a topic. Whatever is unknown is an error.
 
 use crate::backup::create::sees_all;
-use crate::queue_losses::{Queues, dead_jobs, waiting_letters};
+use crate::queue_losses::{Queues, dead_jobs, has_letters_in, waiting_letters};
 use anyhow::{Context, ensure};
 use dlog_client::{Admin, Client, Error};
 use dlog_core::text::escape;
@@ -32,7 +32,7 @@ impl Readers {
                 readers.insert(name.clone(), starts.with_context(|| format!("can't tell what {name} has finished"))?);
             }
             // Dead letters are needed until they are settled.
-            if queue.dead_letter.as_deref() == Some(topic) {
+            if has_letters_in(queue, topic) {
                 let starts = of_letters(client, &queue.queue, topic).await;
                 let starts = starts.with_context(|| format!("can't tell which letters {name} needs"))?;
                 readers.insert(format!("the dead jobs of {name}"), starts);

@@ -2,11 +2,13 @@
 
 mod commands;
 mod copies;
+mod counted_letters;
 mod dead_jobs;
 mod dead_letters;
 mod lives;
 mod logs;
 mod losses;
+mod outages;
 mod production;
 pub mod upgrade;
 mod workers;
@@ -64,6 +66,28 @@ fn await_counts(cluster: &Cluster, counts: &[(&str, u64)]) {
         let states = ["ready", "locked", "delayed", "dying", "dead", "lost"];
         if states.iter().all(|state| found[state] == wanted(state)) { Ok(()) } else { Err(found.to_string()) }
     });
+}
+
+/// Waits until `q` knows that it has exactly so many dead jobs.
+#[track_caller]
+fn await_dead_waiting(cluster: &Cluster, count: u64) {
+    wait::until_ok(&format!("{count} dead jobs wait"), wait::LONG, || {
+        let found = describe(cluster);
+        let is_exact = found["dying"] == 0 && found["dead_incomplete"] != true;
+        if is_exact && found["dead_waiting"] == count { Ok(()) } else { Err(found.to_string()) }
+    });
+}
+
+/// Takes and rejects so many jobs of a queue, and waits for their letters.
+fn reject_next(cluster: &Cluster, queue: &str, count: usize) {
+    let mut jobs = Vec::new();
+    wait::until("the jobs are taken", wait::LONG, || {
+        jobs.extend(ok(cluster, &format!("queue take {queue} -n {} --timeout 60s", count - jobs.len())).json_lines());
+        (jobs.len() == count).then_some(())
+    });
+    ok(cluster, &format!("queue reject {queue} {} --timeout 60s", receipts(&jobs)));
+    let line = format!("queue describe {queue} -o json --timeout 60s");
+    wait::until("no job is dying", wait::LONG, || (ok(cluster, &line).json()["dying"] == 0).then_some(()));
 }
 
 fn take(cluster: &Cluster, flags: &str) -> Vec<Value> {

@@ -186,7 +186,10 @@ impl QueueApi {
     }
 
     /// The node that leads a partition; `None` if that is this one.
-    async fn other_leader(&self, (topic, index): (TopicId, PartitionIndex)) -> Result<Option<NodeId>, ErrorDetail> {
+    pub(super) async fn other_leader(
+        &self,
+        (topic, index): (TopicId, PartitionIndex),
+    ) -> Result<Option<NodeId>, ErrorDetail> {
         let catalogue = self.context().catalogue();
         let info = lookup::topic(&catalogue, &TopicRef::Id(topic))?;
         let log = lookup::partition(&catalogue, info, index)?.log;
@@ -197,7 +200,7 @@ impl QueueApi {
     }
 }
 
-fn late(who: &str) -> ErrorDetail {
+pub(super) fn late(who: &str) -> ErrorDetail {
     ErrorDetail::unknown(ErrorCode::Timeout, Stage::Service, format!("{who} didn't answer in time"))
 }
 
@@ -228,10 +231,7 @@ impl Letters<'_> {
         self.bytes = bytes;
         self.buried.below = offset + 1;
         self.buried.copied += 1;
-        match self.buried.jobs.last_mut() {
-            Some(last) if last.end == offset => last.end += 1,
-            _ => self.buried.jobs.push(Span::new(run.span.partition(), offset..offset + 1)),
-        }
+        push_offset(&mut self.buried.jobs, run.span.partition(), offset);
         true
     }
 
@@ -240,6 +240,14 @@ impl Letters<'_> {
         let origin = Origin { topic, partition: run.span.index, offset, queue, deliveries: run.deliveries, message };
         origin.add_to(&mut record);
         Record { timestamp: wall_clock(), ..record }
+    }
+}
+
+/// Adds an offset to the rising spans of one partition.
+pub(super) fn push_offset(spans: &mut Vec<Span>, partition: (TopicId, PartitionIndex), offset: u64) {
+    match spans.last_mut() {
+        Some(last) if last.end == offset => last.end += 1,
+        _ => spans.push(Span::new(partition, offset..offset + 1)),
     }
 }
 

@@ -10,17 +10,21 @@ use crate::auth::{Caller, Operation};
 use crate::base::clock::wall_clock;
 use crate::base::errors::invalid_argument;
 use crate::cluster::audit;
-use crate::cluster::queues::survey;
+use crate::cluster::queues::{letter_topics, survey};
+use crate::state::groups::MeasuredQueue;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
-use dlog_core::queue::progress_of;
 use dlog_core::text::quote;
 use dlog_core::{Offset, TopicId};
 use dlog_groups::queue::exchange::Span;
-use dlog_groups::queue::{Answer, Death, LetterChange, LetterRange, PAGE_RANGES_MAX, Request};
+use dlog_groups::queue::{Answer, Death, LetterChange, LetterRange, PAGE_RANGES_MAX, Request, Status};
 use dlog_protocol::v1::{self, JobRange};
 use dlog_protocol::{TopicRef, message};
 use dlog_replication::level::LEVEL_OF_LETTERS;
 use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// How long a description or a list waits for letters to be counted. The rest follows in the background.
+const COUNT_WAIT: Duration = Duration::from_millis(300);
 
 pub(super) fn before_upgrade() -> ErrorDetail {
     let text = "queues remember the jobs of their letters once all nodes run version 0.7; then run `dlog cluster finish-upgrade`";
@@ -54,17 +58,40 @@ impl QueueApi {
             None => self.details_here(request.queue).await?,
         };
         hide_topics(caller, details.described.get_or_insert_default());
+        details.letter_topics.retain(|topic| caller.sees_topic(topic));
         Ok(details)
     }
 
+    async fn status_here(&self, queue: &str) -> Result<Status, ErrorDetail> {
+        match self.ask(Request::Status { queue: queue.to_owned() }).await? {
+            Answer::Status(status) => Ok(status),
+            _ => Err(unexpected()),
+        }
+    }
+
+    async fn survey_here(&self, queue: &str) -> Result<MeasuredQueue, ErrorDetail> {
+        let status = self.status_here(queue).await?;
+        survey(self.context(), vec![(queue.to_owned(), status)]).await.pop().ok_or_else(unexpected)
+    }
+
+    /// Surveys a queue, after a short attempt to count its letters.
+    async fn measure_here(&self, queue: &str) -> Result<MeasuredQueue, ErrorDetail> {
+        let measured = self.survey_here(queue).await?;
+        if measured.uncounted.is_empty() {
+            return Ok(measured);
+        }
+        // The second survey shows what is left after a failure.
+        let _ = tokio::time::timeout(COUNT_WAIT, self.count_letters(queue, &measured)).await;
+        self.survey_here(queue).await
+    }
+
     async fn details_here(&self, queue: String) -> Result<v1::QueueDetails, ErrorDetail> {
-        let Answer::Status(status) = self.ask(Request::Status { queue: queue.clone() }).await? else {
-            return Err(unexpected());
-        };
         catalogue_for(self.context(), self.groups.metadata(), &queue, |_| true).await?;
-        let measured = survey(self.context(), vec![(queue, status)]).await.pop().ok_or_else(unexpected)?;
+        let measured = self.measure_here(&queue).await?;
         Ok(message!(QueueDetails {
             dead_waiting: measured.kept,
+            dead_incomplete: !measured.uncounted.is_empty(),
+            letter_topics: measured.letter_topics,
             died: measured.died,
             oldest_ready_ms: measured.ready_since_ms.map(|since| wall_clock().0.saturating_sub(since).max(0) as u64),
             described: Some(measured.described),
@@ -82,9 +109,6 @@ impl QueueApi {
     ) -> Result<v1::ListLettersResponse, ErrorDetail> {
         self.groups.check(caller, Operation::Describe, &request.queue, [])?;
         self.check_has_letters(&request.queue).await?;
-        if self.groups.passes_on() && request.from.is_none() {
-            self.settle_old_progress(&request.queue).await?;
-        }
         let mut page = match self.groups.other_node(&request.queue).await? {
             Some(node) => {
                 let peers = &self.context().peers;
@@ -101,45 +125,19 @@ impl QueueApi {
         Ok(page)
     }
 
-    /// The command of version 0.6 notes in a second queue how far it has sent letters back.
-    async fn settle_old_progress(&self, queue: &str) -> Result<(), ErrorDetail> {
-        let partitions = match self
-            .describe_all(v1::DescribeQueueRequest { queue: progress_of(queue), definition_only: false })
-            .await
-        {
-            Err(error)
-                if matches!(
-                    error.code,
-                    ErrorCode::UnknownGroup | ErrorCode::GroupInUse | ErrorCode::InvalidArgument
-                ) =>
-            {
-                return Ok(());
-            }
-            described => described?.partitions,
-        };
-        let catalogue = self.context().catalogue();
-        let sent = partitions.iter().filter(|it| it.start > 0).filter_map(|it| {
-            let topic_id = catalogue.topic_by_name(&it.topic)?.topic.0;
-            let letters = JobRange { topic_id, partition: it.partition, end: it.start, ..JobRange::default() };
-            Some(message!(LetterRange { letters: Some(letters) }))
-        });
-        let change = v1::LetterChange::Sent.into();
-        let request =
-            message!(ChangeLettersRequest { queue: queue.to_owned(), change: change, ranges: sent.collect() });
-        self.carry_out_letters(request, LetterChange::Settle).await.map(drop)
-    }
-
     async fn letters_here(&self, request: v1::ListLettersRequest) -> Result<v1::ListLettersResponse, ErrorDetail> {
         let (queue, from) = (request.queue, request.from.map(|from| (span(&from).partition(), from.first)));
         let catalogue = catalogue_for(self.context(), self.groups.metadata(), &queue, |_| false).await?;
-        let Answer::Defined(defined) = self.ask(Request::Define { queue: queue.clone() }).await? else {
-            return Err(unexpected());
-        };
+        let status = self.status_here(&queue).await?;
+        let names = if from.is_none() { letter_topics(&catalogue, &status) } else { Vec::new() };
+        let topics = Vec::from_iter(names.iter().filter_map(|name| catalogue.topic_by_name(name)));
+        self.settle_old_progress(&queue, &names).await?;
+        let counts = status.definition.settings.remembers && topics.iter().all(|it| it.settings.mirrors().is_none());
+        let tails_are_empty = !names.is_empty() && self.measure_here(&queue).await?.uncounted.is_empty() && counts;
         let Answer::Letters(mut page) = self.ask(Request::Letters { queue, from }).await? else {
             return Err(unexpected());
         };
-        let topic = defined.settings.dead_letter.and_then(|name| catalogue.topic_by_name(name.as_str()));
-        for topic in topic.iter().filter(|_| from.is_none()) {
+        for topic in topics {
             catalogue
                 .partitions_of(topic.topic)
                 .for_each(|it| _ = page.tails.entry((topic.topic, it.index)).or_insert(0));
@@ -148,8 +146,9 @@ impl QueueApi {
             let topic = catalogue.topic(TopicId(span.topic)).map(|topic| topic.name.to_string());
             JobRange { topic: topic.unwrap_or_default(), ..range(span) }
         };
-        let letters =
-            |it: LetterRange| message!(LetterRange { letters: Some(named(it.letters)), jobs: it.jobs.map(named) });
+        let letters = |LetterRange { letters, jobs, is_counted }| {
+            message!(LetterRange { letters: Some(named(letters)), jobs: jobs.map(named), counted: is_counted })
+        };
         let death = |Death { jobs, deliveries, reason, at_ms }| {
             message!(Death {
                 jobs: Some(JobRange { deliveries: Some(deliveries), ..named(jobs) }),
@@ -162,6 +161,8 @@ impl QueueApi {
             next: page.next.map(range),
             tails: page.tails.into_iter().map(|(at, first)| named(Span::new(at, first..Offset::MAX.0))).collect(),
             deaths: page.deaths.into_iter().map(death).collect(),
+            tails_are_empty: tails_are_empty,
+            has_history: page.has_history,
         }))
     }
 
@@ -221,9 +222,8 @@ impl QueueApi {
             let peers = &self.context().peers;
             return forwarded(peers.dead_jobs(node)?.change_letters(peers.request(request)).await);
         }
-        let given = |it: &v1::LetterRange| {
-            Some(LetterRange { letters: span(it.letters.as_ref()?), jobs: it.jobs.as_ref().map(span) })
-        };
+        let given =
+            |it: &v1::LetterRange| Some(LetterRange::new(span(it.letters.as_ref()?), it.jobs.as_ref().map(span)));
         let ranges = request.ranges.iter().filter_map(given).collect();
         let Answer::ChangedLetters(parts) =
             self.ask(Request::ChangeLetters { queue: request.queue, change, ranges }).await?
@@ -231,7 +231,7 @@ impl QueueApi {
             return Err(unexpected());
         };
         let claimed = parts.iter().filter(|_| change == LetterChange::Claim).map(|part| range(part.letters));
-        let changed = parts.iter().filter_map(|part| part.jobs).map(|jobs| jobs.end - jobs.first).sum();
+        let changed = parts.iter().map(LetterRange::job_count).sum();
         Ok(message!(ChangeLettersResponse { changed: changed, claimed: claimed.collect() }))
     }
 }

@@ -8,6 +8,9 @@ use serde::{Deserialize, Serialize};
 pub struct LettersFile {
     /// Each range of letters, and its jobs.
     pub remembered: Vec<[Offsets; 2]>,
+    /// The offsets at which letters wait, or may wait, whose jobs it doesn't remember.
+    #[serde(default)]
+    pub unremembered: Vec<Offsets>,
     /// The offsets of dead-letter topics at which none of its letters waits.
     pub settled: Vec<Offsets>,
 }
@@ -29,7 +32,7 @@ impl From<JobRange> for Offsets {
 
 impl LettersFile {
     pub fn is_empty(&self) -> bool {
-        self.remembered.is_empty() && self.settled.is_empty()
+        self.remembered.is_empty() && self.unremembered.is_empty() && self.settled.is_empty()
     }
 
     /// Read it before the starts and the records. Then no job is missed that dies or is retried meanwhile.
@@ -63,8 +66,13 @@ impl LettersFile {
                 first = range.end;
             }
         }
-        file.remembered =
-            page.ranges.into_iter().filter_map(|it| Some([it.letters?.into(), it.jobs?.into()])).collect();
+        for range in page.ranges {
+            let Some(letters) = range.letters.map(Offsets::from) else { continue };
+            match range.jobs {
+                Some(jobs) => file.remembered.push([letters, jobs.into()]),
+                None => file.unremembered.push(letters),
+            }
+        }
         Ok(file)
     }
 }

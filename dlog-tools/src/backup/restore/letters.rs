@@ -11,7 +11,7 @@ use dlog_format::jobs::{follows, pair};
 use dlog_format::out;
 use std::collections::BTreeMap;
 
-/// A queue that knows of letters already keeps its own knowledge.
+/// A queue that has remembered or settled letters keeps its own knowledge.
 pub async fn restore(
     admin: &Admin,
     archive: &Archive,
@@ -23,7 +23,7 @@ pub async fn restore(
         return Ok(());
     }
     match admin.list_letters(queue, None).await {
-        Ok(known) if known.tails.iter().all(|tail| tail.first == 0) => {}
+        Ok(known) if !known.has_history => {}
         Err(error) if !matches!(error.code(), ErrorCode::Unsupported | ErrorCode::GroupInUse) => {
             return Err(error.into());
         }
@@ -54,17 +54,19 @@ pub async fn restore(
     admin.change_dead_jobs(queue, DeadJobsChange::Restore, &without_letters).await?;
     if let count @ 1.. = without_records.iter().map(|it| it.end - it.first).sum::<u64>() {
         let list = command("dlog queue jobs", &[queue], "--state dead");
-        out::note(format!(
-            "warning: {count} dead jobs have only their letters, so health doesn't count them; `{list}` has them"
-        ));
+        out::note(format!("{count} dead jobs have only their letters; `{list}` has them"));
     }
+    without_records.extend(restored(admin, archive, plans, whole(&file.unremembered)).await?.into_iter().flatten());
     let remembered = remembered.into_iter().map(|[letters, jobs]| pair(letters, Some(jobs)));
     let waiting = Vec::from_iter(remembered.chain(without_records.into_iter().map(|letters| pair(letters, None))));
     admin.change_letters(queue, LetterChange::Restore, &waiting).await?;
-    let settled =
-        restored(admin, archive, plans, file.settled.iter().map(|it| (it, [it.first, it.end])).collect()).await?;
+    let settled = restored(admin, archive, plans, whole(&file.settled)).await?;
     let settled = Vec::from_iter(settled.into_iter().flatten().map(|letters| pair(letters, None)));
     Ok(admin.change_letters(queue, LetterChange::Sent, &settled).await.map(drop)?)
+}
+
+fn whole(ranges: &[Offsets]) -> Vec<(&Offsets, [u64; 2])> {
+    ranges.iter().map(|it| (it, [it.first, it.end])).collect()
 }
 
 /// Where each range of a saved partition is after the restore, if any of its records is.

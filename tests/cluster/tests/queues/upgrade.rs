@@ -37,10 +37,12 @@ pub fn before(cluster: &Cluster, old: &Path, new: &Path) {
 pub fn after(cluster: &Cluster, old: &Path, new: &Path) {
     reject(cluster, new);
     assert_eq!([dead(cluster, old), dead(cluster, new)], [[2, 3], [3, 2]]);
+    let count = || run(cluster, new, "queue describe mail -o json").json()["dead_waiting"].take();
+    wait::until("the older letter counts too", wait::LONG, || (count() == 2).then_some(()));
     assert!(!ok(cluster, "queue list").text().contains("retried"));
     // The old command sees each job once, and the queue learns what it has sent.
     run(cluster, old, "queue retry mail --dead").expect_says(&["retried 2"]);
-    assert!(dead(cluster, new).is_empty());
+    assert!(dead(cluster, new).is_empty() && count() == 0);
     reject(cluster, new);
     assert_eq!(run(cluster, new, "queue retry mail --dead -o json").json()["in_place"], 1);
     assert_eq!(run(cluster, new, "queue describe mail -o json").json()["ready"], 3);

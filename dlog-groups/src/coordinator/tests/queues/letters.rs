@@ -1,6 +1,7 @@
 //! The dead jobs that have letters, and the reasons of deaths.
 
 use super::*;
+use crate::queue::exchange::LettersFound;
 use crate::queue::{JobState, LetterChange, LetterPage, LetterRange};
 use dlog_core::queue::settings::REMEMBERS;
 
@@ -12,14 +13,36 @@ fn letters(offsets: Range<u64>) -> Span {
 }
 
 fn change(change: LetterChange, offsets: Range<u64>) -> Asked {
-    Asked::ChangeLetters {
-        queue: "q".into(),
-        change,
-        ranges: vec![LetterRange { letters: letters(offsets), jobs: None }],
-    }
+    Asked::ChangeLetters { queue: "q".into(), change, ranges: vec![LetterRange::new(letters(offsets), None)] }
+}
+
+/// A node has read these offsets, and found the queue's letters at some of them.
+fn count(read: Range<u64>, own: &[Range<u64>]) -> Asked {
+    let found = LettersFound { read: letters(read), letters: own.iter().cloned().map(letters).collect() };
+    Asked::CountLetters { queue: "q".into(), found }
 }
 
 impl World {
+    /// The coordinators that would follow each prefix of a request's changes.
+    fn after_each_prefix(&mut self, asked: Asked) -> Vec<World> {
+        let (mut outcome, caller) = (Outcome::default(), Waiting(0, Rc::default()));
+        self.coordinator.take(self.now, &self.state, Request::Queue(Box::new(asked)), caller, &mut outcome);
+        self.coordinator.finish(self.now, &mut outcome);
+        assert!(!outcome.changes.is_empty());
+        let successor = |change| {
+            self.keep(Outcome { changes: vec![change], ..Outcome::default() });
+            let mut next = World { state: Map(self.state.0.clone()), now: self.now, ..World::new() };
+            next.fail_over();
+            next
+        };
+        outcome.changes.into_iter().map(successor).collect()
+    }
+
+    fn counted(&mut self) -> u64 {
+        let Ok(Told::Status(status)) = self.tell(Asked::Status { queue: "q".into() }) else { panic!("no status") };
+        status.counted
+    }
+
     fn with_letters(remembers: &str) -> World {
         let mut world = World::with_queue(&[(DEAD_LETTER, "failed"), (REMEMBERS, remembers), (MAX_LOCKED, "10000")]);
         world.coordinator.allow_dead_jobs();
@@ -142,20 +165,7 @@ fn no_prefix_of_a_step_loses_one_or_has_it_twice() {
         change(LetterChange::Expire, 0..5),
         change(LetterChange::Retry, 0..11),
     ] {
-        let mut outcome = Outcome::default();
-        world.coordinator.take(
-            world.now,
-            &world.state,
-            Request::Queue(Box::new(asked)),
-            Waiting(0, Rc::default()),
-            &mut outcome,
-        );
-        world.coordinator.finish(world.now, &mut outcome);
-        assert!(!outcome.changes.is_empty());
-        for change in outcome.changes {
-            world.keep(Outcome { changes: vec![change], ..Outcome::default() });
-            let mut next = World { state: Map(world.state.0.clone()), now: world.now, ..World::new() };
-            next.fail_over();
+        for mut next in world.after_each_prefix(asked) {
             let mut jobs = Vec::from_iter(next.page().ranges.iter().flat_map(|it| it.jobs).flat_map(|it| it.offsets()));
             jobs.extend(next.without_letters());
             jobs.extend(next.bury_all());
@@ -164,4 +174,81 @@ fn no_prefix_of_a_step_loses_one_or_has_it_twice() {
             assert_eq!(jobs, Vec::from_iter(0..8));
         }
     }
+}
+
+#[test]
+fn that_were_counted_are_dropped_with_their_letters_unless_remembering_is_off() {
+    for (remembers, counted, dropped) in [("true", 5, 3), ("false", 0, 0)] {
+        let mut world = World::with_letters(remembers);
+        world.exchange(take(1, 1, 0..1));
+        assert_eq!(world.tell(count(0..9, &[0..2, 5..8])), Ok(Told::Uncounted(9..u64::MAX)));
+        world.fail_over();
+        assert_eq!((world.counted(), world.waiting()), (counted, (vec![(0..2, None), (5..8, None)], 9)));
+        world.changed(change(LetterChange::Expire, 0..6));
+        assert_eq!((world.counted(), world.progress().dropped), (counted - dropped, dropped));
+        assert!(!world.page().has_history, "a restore can still tell it which letters wait");
+    }
+}
+
+#[test]
+fn a_late_count_changes_no_letter_that_was_settled_or_remembered() {
+    let mut world = World::with_letters("true");
+    world.exchange(take(1, 9, 0..9));
+    world.changed(change(LetterChange::Settle, 1..2));
+    world.bury_at(0..2, 4);
+    // The last two letters are copies that a failover has repeated.
+    assert_eq!(world.tell(count(0..8, &[0..3, 4..8])), Ok(Told::Uncounted(6..6)));
+    assert_eq!((world.counted(), world.waiting()), (2, (vec![(0..1, None), (2..3, None), (4..6, Some(0))], 6)));
+}
+
+#[test]
+fn a_letter_that_was_read_before_its_job_was_remembered_is_not_sent() {
+    let mut world = World::with_letters("true");
+    world.exchange(take(1, 1, 0..1));
+    let ranges = vec![LetterRange::new(letters(2..3), Some(span(0..1)))];
+    let claim = Asked::ChangeLetters { queue: "q".into(), change: LetterChange::Claim, ranges };
+    let buried = world.reject_into(0..1, 2);
+    world.tell(count(0..3, &[0..1, 2..3])).expect("it has room");
+    assert_eq!(world.changed(claim.clone()), 0);
+    world.tell(buried).expect("it exists");
+    assert_eq!((world.changed(claim), world.counted()), (0, 1));
+}
+
+#[test]
+fn a_coordinator_that_has_not_heard_of_the_upgrade_skips_no_letter() {
+    let mut world = World::with_letters("true");
+    world.exchange(take(1, 2, 0..2));
+    world.bury_at(0..1, 0);
+    world.fail_over();
+    world.coordinator.allow_dead_jobs();
+    world.bury_at(1..2, 1);
+    assert_eq!(world.waiting(), (vec![(0..1, Some(0)), (1..2, Some(1))], 2));
+}
+
+#[test]
+fn no_prefix_of_a_step_loses_a_counted_letter_without_a_warning() {
+    let mut world = World::with_letters("true");
+    world.exchange(take(1, 1, 0..1));
+    world.changed(change(LetterChange::Settle, 12..13));
+    let own = [0..2, 4..5, 7..10, 15..17];
+    for asked in [count(0..8, &own), count(8..20, &own), change(LetterChange::Expire, 0..8)] {
+        let is_count = matches!(asked, Asked::CountLetters { .. });
+        for mut next in world.after_each_prefix(asked) {
+            next.coordinator.allow_dead_jobs();
+            next.tell(count(0..20, &own)).expect("it has room");
+            let known = next.counted() + next.progress().dropped;
+            assert!(known == 8 || (known > 8 && !is_count), "{:?}", next.waiting());
+        }
+    }
+}
+
+#[test]
+fn counted_letters_leave_room_for_jobs_that_die_later() {
+    let mut world = World::with_letters("true");
+    world.exchange(take(1, 1, 0..1));
+    let own = Vec::from_iter((0..125_000).map(|at| 2 * at..2 * at + 1));
+    world.tell(count(0..250_000, &own)).expect("it has room");
+    assert_eq!(world.tell(count(250_000..250_009, &[250_001..250_002, 250_004..250_005])), Err(GroupError::Full));
+    world.bury_at(0..1, 250_009);
+    assert_eq!(world.changed(change(LetterChange::Retry, 250_000..250_010)), 1);
 }

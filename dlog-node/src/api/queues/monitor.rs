@@ -1,0 +1,67 @@
+//! Keeps the counts of this node's queues current, for health and the metrics.
+
+use super::QueueApi;
+use crate::api::groups::GroupApi;
+use crate::cluster::lag::MEASURE_EVERY;
+use crate::cluster::queues::survey_all;
+use crate::state::context::NodeContext;
+use dlog_replication::level::LEVEL_OF_LETTERS;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use tokio::sync::Notify;
+
+struct Monitor {
+    api: Arc<QueueApi>,
+    measured: Notify,
+    /// By queue, why the last count of its letters didn't finish.
+    troubles: Mutex<BTreeMap<String, String>>,
+}
+
+/// Runs until the node stops. A slow dead-letter topic delays no measurement.
+pub async fn run(context: Arc<NodeContext>) {
+    let api = QueueApi::new(GroupApi::for_peers(context).forwarding());
+    let monitor = Monitor { api, measured: Notify::new(), troubles: Mutex::default() };
+    tokio::join!(monitor.keep_measuring(), monitor.keep_counting());
+}
+
+impl Monitor {
+    async fn keep_measuring(&self) {
+        let context = self.api.context();
+        loop {
+            tokio::time::sleep(MEASURE_EVERY).await;
+            let mut queues = Vec::new();
+            for mut queue in survey_all(context).await {
+                if self.api.is_old_progress(&queue.described).await {
+                    continue;
+                }
+                if let Some(definition) = queue.described.definition.as_ref().filter(|_| !queue.uncounted.is_empty()) {
+                    queue.counting_trouble =
+                        self.troubles.lock().expect("no holder panics").get(&definition.queue).cloned();
+                }
+                queues.push(queue);
+            }
+            *context.groups.described_queues.lock().expect("no holder panics") = Arc::new(queues);
+            if context.catalogue().level() >= LEVEL_OF_LETTERS {
+                self.measured.notify_one();
+            }
+        }
+    }
+
+    async fn keep_counting(&self) {
+        loop {
+            self.measured.notified().await;
+            let (queues, mut troubles) = (self.api.context().groups.queues(), BTreeMap::new());
+            // The command of version 0.6 may have sent letters that are counted or remembered.
+            for queue in queues.iter().filter(|queue| queue.kept > 0 || !queue.uncounted.is_empty()) {
+                let Some(definition) = &queue.described.definition else { continue };
+                let trouble = match self.api.count_letters(&definition.queue, queue).await {
+                    Ok(true) => continue,
+                    Ok(false) => "they are still being read".to_owned(),
+                    Err(error) => error.message,
+                };
+                troubles.insert(definition.queue.clone(), trouble);
+            }
+            *self.troubles.lock().expect("no holder panics") = troubles;
+        }
+    }
+}

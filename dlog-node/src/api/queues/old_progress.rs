@@ -1,0 +1,59 @@
+//! The second queue in which the command of version 0.6 notes how far it has sent letters back.
+
+use super::{QueueApi, in_time};
+use crate::auth::Caller;
+use dlog_core::PartitionIndex;
+use dlog_core::error::{ErrorCode, ErrorDetail};
+use dlog_core::queue::settings::DEAD_LETTER;
+use dlog_core::queue::{progress_for, progress_of, reads_letters};
+use dlog_groups::queue::exchange::Span;
+use dlog_groups::queue::{LetterChange, LetterRange, Request};
+use dlog_protocol::v1::{DescribeQueueRequest, DescribeQueueResponse};
+use dlog_replication::level::LEVEL_OF_LETTERS;
+
+impl QueueApi {
+    /// Tells a queue that is coordinated here which of its letters that command has sent.
+    pub(super) async fn settle_old_progress(&self, queue: &str, letter_topics: &[String]) -> Result<(), ErrorDetail> {
+        if letter_topics.is_empty() {
+            return Ok(());
+        }
+        let request = DescribeQueueRequest { queue: progress_of(queue), definition_only: false };
+        let progress = match QueueApi::new(self.groups.forwarding()).describe_all(request).await {
+            Err(error) if is_missing(&error) => return Ok(()),
+            described => described?,
+        };
+        if !reads_letters(&progress.definition.unwrap_or_default().topics, letter_topics) {
+            return Ok(());
+        }
+        let catalogue = self.context().catalogue();
+        let sent = progress.partitions.iter().filter(|it| it.start > 0).filter_map(|it| {
+            let partition = (catalogue.topic_by_name(&it.topic)?.topic, PartitionIndex(it.partition));
+            Some(LetterRange::new(Span::new(partition, 0..it.start), None))
+        });
+        let request =
+            Request::ChangeLetters { queue: queue.to_owned(), change: LetterChange::Settle, ranges: sent.collect() };
+        self.ask(request).await.map(drop)
+    }
+
+    /// Whether a queue is such a second one. If that is unknown, it passes for a user's.
+    pub(super) async fn is_old_progress(&self, described: &DescribeQueueResponse) -> bool {
+        let (Some(definition), Some(jobs)) = (&described.definition, described.jobs) else { return false };
+        let is_unused = jobs.locked + jobs.delayed + jobs.dying + jobs.dead == 0;
+        let Some(owner) = progress_for(&definition.queue).filter(|_| is_unused) else { return false };
+        in_time(self.letter_topics_of(owner)).await.is_ok_and(|topics| reads_letters(&definition.topics, &topics))
+    }
+
+    async fn letter_topics_of(&self, queue: &str) -> Result<Vec<String>, ErrorDetail> {
+        let request = DescribeQueueRequest { queue: queue.to_owned(), definition_only: true };
+        if self.context().catalogue().level() >= LEVEL_OF_LETTERS {
+            return Ok(self.describe_details(&Caller::node(&self.context().auth), request).await?.letter_topics);
+        }
+        let mut settings = self.describe_all(request).await?.definition.unwrap_or_default().settings;
+        Ok(Vec::from_iter(settings.remove(DEAD_LETTER)))
+    }
+}
+
+/// The name may also belong to a group, or be too long.
+fn is_missing(error: &ErrorDetail) -> bool {
+    matches!(error.code, ErrorCode::UnknownGroup | ErrorCode::GroupInUse | ErrorCode::InvalidArgument)
+}
