@@ -22,6 +22,7 @@ mod groups;
 mod http;
 mod jobs;
 mod kafka;
+mod letters;
 mod life;
 mod logins;
 mod mirror;

@@ -20,6 +20,7 @@ pub struct Backup {
     topics: BTreeMap<&'static str, Topic>,
     table: Option<super::table::Entries>,
     jobs: Vec<super::jobs::Job>,
+    dead: super::letters::Dead,
     is_restored: bool,
     pub second: Option<Cluster>,
     /// The id in the first cluster of each topic that the second one has.
@@ -62,6 +63,7 @@ pub fn back_up(life: &mut Life) {
         saved.partitions.iter_mut().zip(&topic.partitions).for_each(|(saved, partition)| save(saved, partition));
     }
     life.backup.jobs.clone_from(&life.jobs);
+    life.backup.dead = life.dead;
     (life.backup.table, life.backup.is_restored) = (life.table.clone(), false);
 }
 
@@ -117,6 +119,7 @@ pub fn restore(life: &mut Life) {
     }
     backup.table.iter().for_each(|saved| super::table::assert_restored(second, saved));
     super::jobs::assert_restored(second, &backup.jobs);
+    super::letters::assert_restored(second, backup.dead);
     backup.is_restored = true;
     for topic in Vec::from_iter(life.backup.topics.values().map(as_restored)) {
         let consume = self::second(life).dlog(["consume", topic.name]);

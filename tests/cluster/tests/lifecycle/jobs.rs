@@ -59,6 +59,7 @@ pub fn work(life: &mut Life) {
         settle(life, offset, state, verb);
     }
     produce(life, 2);
+    super::letters::fail(life);
 }
 
 /// Retries the dead jobs if there are several.
@@ -114,6 +115,7 @@ pub fn count(life: &mut Life) {
     if life.jobs.is_empty() {
         return;
     }
+    super::letters::count(life);
     let [ready, locked, delayed, dead] =
         [State::Ready, State::Locked, State::Delayed, State::Dead].map(|state| offsets_in(&life.jobs, state).len());
     let wanted = json!([ready, locked, delayed, dead, 0, 0]);

@@ -5,7 +5,7 @@ use super::encryption::Keys;
 use super::http::Cursors;
 use super::mirror::Standby;
 use super::model::{Partition, Row, Topic};
-use super::{jobs, logins, table, topics};
+use super::{jobs, letters, logins, table, topics};
 use crate::tier::{self, Folder};
 use dlog_client::Login;
 use dlog_cluster_tests::{Cluster, Node, NodeOptions, Random, Verb, binary};
@@ -32,6 +32,7 @@ pub struct Life {
     pub table: Option<table::Entries>,
     /// Empty until their queue is created.
     pub jobs: Vec<jobs::Job>,
+    pub dead: letters::Dead,
     pub backup: Backup,
     pub standby: Option<Standby>,
     pub cursors: Cursors,
@@ -67,6 +68,7 @@ impl Life {
             topics: BTreeMap::new(),
             table: None,
             jobs: Vec::new(),
+            dead: letters::Dead::default(),
             backup: Backup::default(),
             standby: None,
             cursors: Cursors::default(),
@@ -162,7 +164,7 @@ impl Life {
 
     pub fn wait_in_sync(&self) {
         let table = self.table.as_ref().map(|_| &table::NAME);
-        let jobs = self.jobs.first().map(|_| &jobs::TOPIC);
+        let jobs = [jobs::TOPIC, letters::TOPIC, letters::LETTER_TOPIC].iter().filter(|_| !self.jobs.is_empty());
         self.topics.keys().chain(table).chain(jobs).for_each(|name| self.cluster().wait_in_sync(name));
     }
 

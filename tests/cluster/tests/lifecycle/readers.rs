@@ -16,10 +16,8 @@ pub fn rows_of(consume: Verb) -> Vec<Row> {
 /// The topics, their numbers of partitions and replicas, and their settings.
 pub fn description(life: &mut Life) {
     let mut listed = life.user("topic list -o json").ok().json();
-    listed
-        .as_array_mut()
-        .expect("a list")
-        .retain(|topic| topic["name"] != super::table::NAME && topic["name"] != super::jobs::TOPIC);
+    let others = [super::table::NAME, super::jobs::TOPIC, super::letters::TOPIC, super::letters::LETTER_TOPIC];
+    listed.as_array_mut().expect("a list").retain(|topic| others.iter().all(|other| topic["name"] != *other));
     let names = Vec::from_iter(listed.as_array().expect("a list").iter().filter_map(|topic| topic["name"].as_str()));
     assert_eq!(names, Vec::from_iter(life.topics.keys().copied()));
     for (one, topic) in listed.as_array().expect("a list").iter().zip(life.topics.values()) {

@@ -92,12 +92,14 @@ fn back_up(life: &Life, node: &str, folder: &Path) -> Summary {
     let report = life.admin(&format!("cluster backup --node {node} -o json --timeout 60s")).args([folder]).ok().json();
     let groups = std::fs::read(folder.join("groups.json")).expect("the committed offsets");
     let groups: Value = serde_json::from_slice(&groups).expect("JSON");
-    // The table isn't among the topics of the model.
-    let is_of_table = |one: &Value| {
-        one["name"].as_str().or(one["subject"].as_str()).is_some_and(|it| it.starts_with(super::table::NAME))
+    // These are not among the topics of the model.
+    let is_unmodelled = |one: &Value| {
+        let name = one["name"].as_str().or(one["subject"].as_str()).or(one["group"].as_str()).unwrap_or_default();
+        [super::table::NAME, super::letters::TOPIC, super::letters::QUEUE].iter().any(|other| name.starts_with(other))
     };
-    let list =
-        |list: &Value| Vec::from_iter(list.as_array().expect("a list").iter().filter(|one| !is_of_table(one)).cloned());
+    let list = |list: &Value| {
+        Vec::from_iter(list.as_array().expect("a list").iter().filter(|one| !is_unmodelled(one)).cloned())
+    };
     let text = |value: &Value| value.as_str().expect("a text").to_owned();
     let number = |value: &Value| value.as_u64().expect("a number");
     let mut committed = BTreeMap::new();
