@@ -5,6 +5,7 @@
 
 mod bookkeeping;
 mod changing;
+mod choosing;
 mod letters;
 mod listing;
 mod partitions;

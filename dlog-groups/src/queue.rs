@@ -13,6 +13,7 @@
 
 mod dead;
 mod deaths;
+mod dropped;
 pub mod exchange;
 mod ledger;
 mod lettered;
@@ -30,7 +31,7 @@ pub use request::{
     Answer, Beat, Configure, DeadChange, Definition, JobPage, JobState, LetterChange, LetterPage, LetterRange, Listed,
     Progress, Request, Status,
 };
-pub use stored::{Death, definitions};
+pub use stored::{Death, Dropped, definitions};
 
 use crate::changes::Change;
 use crate::error::GroupError;
@@ -95,6 +96,7 @@ pub(crate) struct Queue {
     /// The letters that are being sent back, and until when.
     claims: BTreeMap<Span, MonotonicTime>,
     deaths: Deaths,
+    dropped: Dropped,
     pub(crate) stores_letters: bool,
     /// Whether the coordinator lets it keep the reasons of further deaths.
     pub(crate) may_keep_deaths: bool,
@@ -167,6 +169,7 @@ impl Queue {
             letters: Letters::new(name),
             claims: BTreeMap::new(),
             deaths: Deaths::default(),
+            dropped: Dropped::default(),
             stores_letters: false,
             may_keep_deaths: false,
             stores_lock_ends: false,
@@ -259,6 +262,7 @@ impl Queue {
         self.drop_topics(turn, |_| true);
         self.letters.delete(turn.changes);
         self.deaths.delete(turn.changes, &self.name);
+        turn.changes.extend((self.dropped.count > 0).then(|| (stored::dropped_key(&self.name), None)));
     }
 
     /// `has_room` says whether the coordinator may keep more runs.
@@ -435,6 +439,7 @@ impl Queue {
             definition: self.definition.clone(),
             partitions: self.ledgers.iter().map(|(partition, ledger)| (*partition, ledger.progress(now))).collect(),
             is_full: self.is_full() || !has_room,
+            dropped: self.dropped,
             remembered: self.letters.remembered,
             first_letters: self.first_letters(),
             counted: if self.definition.settings.remembers { self.letters.counted } else { 0 },

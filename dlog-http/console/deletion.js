@@ -39,6 +39,7 @@ export async function deleteTopic(name) {
   const ofQueue = (one) => [
     one.topics.includes(name) && `The queue ${visible(one.queue)} loses its jobs in this topic. In all it has ${jobs(one)}.`,
     one.settings.dead_letter === name && `The queue ${visible(one.queue)} loses its dead letters, and can copy no more.`,
+    one.settings.dead_letter !== name && one.letter_topics?.includes(name) && `The queue ${visible(one.queue)} loses its older dead letters.`,
   ];
   confirm("topic", name, [
     `${records == null ? "Its records" : some(records, "record")} (${bytes(size)}) will be deleted for good.`,

@@ -52,7 +52,9 @@ function effects(plan) {
 
 // Retries or discards one job, or else all, after a preview.
 async function change(name, verb, job) {
-  const which = job ? { job: `${job.topic}:${job.partition}:${job.offset}` } : { all: true };
+  // Two jobs can have the same place, but not the same letter.
+  const at = job?.letter?.topic ? job.letter : job;
+  const which = job ? { job: `${at.topic}:${at.partition}:${at.offset}` } : { all: true };
   const send = (dry_run) => post(address(`queue/${verb.toLowerCase()}`, { name, ...which, dry_run }));
   const plan = await send(true);
   dialog(`${verb} ${job ? "this job" : "all dead jobs"}?`, effects(plan), total(plan) > 0 && verb, async () => {
@@ -85,7 +87,7 @@ function jobTable(name, shown, jobs) {
     return table("Jobs", ["Job:name", "Value:name", "Deliveries:number.extra", `${shown === "locked" ? "Lock ends" : "Ready"} in:number`],
       jobs.map((job) => [...first(job), count(job.deliveries), age(job.left_ms == null ? null : job.left_ms / 1000)]));
   }
-  const actions = (job) => shown === "dead" && job.topic && ["Retry", "Discard"].map((verb, at) =>
+  const actions = (job) => shown === "dead" && (job.topic || job.letter?.topic) && ["Retry", "Discard"].map((verb, at) =>
     [at > 0 && " · ", changeButton(verb, () => change(name, verb, job), "plain", `${verb} ${job.topic} / ${job.partition} / ${job.offset}`)]);
   return table("Jobs", ["Job:name", "Value:name.extra", "Reason:name", "Deliveries:number.extra", "Died:moment.extra", "Change:number.unnamed"],
     jobs.map((job) => [...first(job), visible(job.reason ?? "") || "–", count(job.deliveries), job.died_ms == null ? "–" : moment(job.died_ms), actions(job)]));

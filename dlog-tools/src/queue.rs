@@ -218,11 +218,11 @@ fn change(args: &ChangeArgs, mode: v1::QueueMode) -> anyhow::Result<Exit> {
             let before = if args.dead_letter.is_some() { admin.describe_queue(queue).await.ok() } else { None };
             admin.alter_queue(queue, &topics, &settings).await.with_context(|| format!("can't alter queue {shown}"))?;
             out::note(format!("altered queue {shown}"));
-            let before = before.filter(|it| !it.remembers_dead || it.is_dead_incomplete || it.dead_waiting.is_none());
+            let before = before.filter(|it| it.dead_waiting.is_none());
             if let Some(old) = before.and_then(|it| it.dead_letter).filter(|old| Some(old) != args.dead_letter.as_ref())
             {
                 out::note(format!(
-                    "warning: `dlog queue retry` may miss the letters in {old} whose jobs the queue doesn't remember"
+                    "warning: `dlog queue retry` misses the letters in {old}, until that is the dead-letter topic again"
                 ));
             }
         }

@@ -1,9 +1,10 @@
 //! [`Change`]: retries or discards dead jobs. A job whose record exists is retried in place, so no
 //! other reader of its topic gets it again.
 
-use super::letters::{Meant, Pass};
+use super::choosing::{Name, choose};
+use super::letters::{Kind, Pass};
 use super::partitions::Partitions;
-use super::ranges::{Offsets, pair};
+use super::ranges::{Offsets, inside, pair};
 use super::records::Records;
 use super::{Known, length};
 use dlog_client::v1::{DeadJobsChange, JobRange, JobState, LetterChange, LetterRange};
@@ -15,8 +16,8 @@ use utoipa::ToSchema;
 pub struct Change<'a> {
     pub client: &'a Client,
     pub queue: &'a str,
-    /// Topics, partitions and offsets. `None` stands for all dead jobs.
-    pub jobs: Option<&'a [(String, u32, u64)]>,
+    /// The places of jobs, or of their letters. `None` stands for all dead jobs.
+    pub jobs: Option<&'a [Name]>,
     pub discards: bool,
     pub is_dry_run: bool,
     /// Whether a letter may go back to a compacted topic.
@@ -58,19 +59,12 @@ impl Change<'_> {
     pub async fn run(&self, report: &mut Report) -> Result<(), Error> {
         report.dry_run = self.is_dry_run;
         let mut known = Known::find(&self.client.admin(), self.queue, JobState::Dead, u64::MAX).await?;
-        let chosen = self.chosen();
-        if let Some(chosen) = &chosen {
-            known.jobs = known.jobs.iter().flat_map(|jobs| inside(chosen.divide(jobs))).collect();
-            known.remembered = known.remembered.iter().flat_map(|range| inside(chosen.divide_letters(range))).collect();
+        if let Some(names) = self.jobs {
+            known = choose(self.client, known, names, &mut report.problems).await?;
         } else if known.hidden > 0 {
             report
                 .problems
                 .push(format!("{} jobs are left out, since this login may not see their topics", known.hidden));
-        }
-        let wanted = self.jobs.map(|jobs| BTreeSet::from_iter(jobs).len() as u64);
-        let mut found = known.ranges().map(length).sum::<u64>();
-        if wanted.is_some_and(|wanted| found >= wanted) {
-            (known.counted, known.unread) = Default::default();
         }
         // This comes before any change, so that the letters of jobs that die again are left alone.
         let mut partitions = Partitions::default();
@@ -89,22 +83,11 @@ impl Change<'_> {
         let unread = known.unread.iter().flat_map(|letters| inside(partitions.written.divide(letters))).collect();
 
         let mut pass = Pass::new(self, known.old_topic, report);
-        pass.send(gone, Meant::Remembered).await?;
-        found += pass.send(known.counted, chosen.as_ref().map_or(Meant::Counted, Meant::Chosen)).await?;
-        found += pass.send(unread, chosen.as_ref().map_or(Meant::All, Meant::Chosen)).await?;
+        pass.send(gone, Kind::Remembered).await?;
+        pass.send(known.counted, Kind::Counted).await?;
+        pass.send(unread, Kind::Unread).await?;
         pass.finish().await;
-        if let Some(missing @ 1..) = wanted.filter(|_| failure.is_none()).map(|wanted| wanted.saturating_sub(found)) {
-            report.problems.push(format!("{missing} of these jobs are not dead"));
-        }
         Ok(())
-    }
-
-    fn chosen(&self) -> Option<Offsets> {
-        let mut chosen = Offsets::default();
-        self.jobs?
-            .iter()
-            .for_each(|(topic, partition, at)| chosen.insert(topic, *partition, *at..at.saturating_add(1)));
-        Some(chosen)
     }
 
     async fn apply(
@@ -125,10 +108,8 @@ impl Change<'_> {
     async fn discard(&self, known: &mut Known, report: &mut Report) -> Result<(), Error> {
         let changes = (DeadJobsChange::Discard, LetterChange::Discard);
         report.discarded += self.apply(changes, &known.jobs, &known.remembered).await?;
-        if self.jobs.is_none() {
-            let counted = Vec::from_iter(known.counted.drain(..).map(|letters| pair(letters, None)));
-            report.discarded += self.apply(changes, &[], &counted).await?;
-        }
+        let counted = Vec::from_iter(known.counted.drain(..).map(|letters| pair(letters, None)));
+        report.discarded += self.apply(changes, &[], &counted).await?;
         Ok(())
     }
 
@@ -171,10 +152,6 @@ impl Change<'_> {
         }
         Ok(present)
     }
-}
-
-fn inside<T>([inside, _]: [Vec<T>; 2]) -> Vec<T> {
-    inside
 }
 
 fn extend<T>(lists: [&mut Vec<T>; 2], parts: [Vec<T>; 2]) {

@@ -5,29 +5,29 @@
 
 use super::changing::{Change, Report};
 use super::length;
-use super::ranges::{Offsets, follows, pair};
+use super::ranges::{follows, pair};
 use super::records::{Found, Records};
 use dlog_client::queue::QueueSettings;
 use dlog_client::v1::{GroupPosition, JobRange, LetterChange, LetterRange};
 use dlog_client::{Codec, Delivery, Error, ErrorCode, Producer, ProducerOptions, Record, TimestampMs};
 use dlog_core::limits::MIB;
 use dlog_core::queue::progress_of;
+use dlog_core::text::{command, flag};
 use dlog_protocol::dead_letter::{self, NOT_COPIED, Origin};
 use std::collections::{BTreeMap, BTreeSet};
 
 const BATCH_LETTERS_MAX: usize = 1_000;
 const BATCH_BYTES_MAX: usize = 8 * MIB;
 
-/// Which of the queue's letters in some ranges are meant.
+/// What the queue knows of the letters in some ranges.
 #[derive(Clone, Copy)]
-pub enum Meant<'a> {
+pub enum Kind {
     /// Each offset has one, and its job's record is gone.
     Remembered,
     /// Each offset has one, and the queue doesn't remember its job.
     Counted,
-    All,
-    /// Those of these jobs.
-    Chosen(&'a Offsets),
+    /// Other records may be among them.
+    Unread,
 }
 
 pub struct Pass<'a> {
@@ -38,10 +38,14 @@ pub struct Pass<'a> {
     producer: Option<Producer>,
     /// The id of each topic of jobs and whether it is compacted, if it exists.
     topics: BTreeMap<String, Option<(u64, bool)>>,
+    /// The topics that the queue reads.
+    subscribed: Vec<String>,
     /// The topics that have got letters.
     written: BTreeSet<String>,
     /// How many letters were not sent, and why the first wasn't.
     failures: Option<(u64, String)>,
+    /// How many letters could not be claimed.
+    busy: usize,
     is_blocked: bool,
 }
 
@@ -51,20 +55,33 @@ type Letter = (Found, Option<Origin>);
 impl<'a> Pass<'a> {
     pub fn new(change: &'a Change<'a>, old_topic: Option<String>, report: &'a mut Report) -> Pass<'a> {
         let (topics, written) = Default::default();
-        Pass { change, old_topic, report, producer: None, topics, written, failures: None, is_blocked: false }
+        Pass {
+            change,
+            old_topic,
+            report,
+            producer: None,
+            subscribed: Vec::new(),
+            busy: 0,
+            topics,
+            written,
+            failures: None,
+            is_blocked: false,
+        }
     }
 
-    /// Returns how many of the letters were meant.
-    pub async fn send(&mut self, ranges: Vec<JobRange>, which: Meant<'_>) -> Result<u64, Error> {
+    pub async fn send(&mut self, ranges: Vec<JobRange>, kind: Kind) -> Result<(), Error> {
         if self.old_topic.is_some() && !ranges.is_empty() && self.change.jobs.is_some() {
             self.report.problems.push("single letters need `dlog cluster finish-upgrade`".to_owned());
-            return Ok(0);
+            return Ok(());
+        }
+        if !ranges.is_empty() {
+            self.subscribed = self.change.client.admin().queue_definition(self.change.queue).await?.topics;
         }
         let expected =
-            if matches!(which, Meant::Remembered | Meant::Counted) { ranges.iter().map(length).sum() } else { 0 };
+            if matches!(kind, Kind::Remembered | Kind::Counted) { ranges.iter().map(length).sum() } else { 0 };
         let (mut records, mut meant) = (Records::new(self.change.client, ranges), 0);
         while !self.is_blocked {
-            let batch = match self.read(&mut records, which).await {
+            let batch = match self.read(&mut records).await {
                 Err(error) if error.code() == ErrorCode::PermissionDenied => {
                     self.report.problems.push(format!("dead letters are left out: {}", error.detail().message));
                     break;
@@ -84,27 +101,21 @@ impl<'a> Pass<'a> {
                 break;
             }
             meant += batch.iter().filter(|(_, origin)| origin.is_some()).count() as u64;
-            self.handle(batch, which).await?;
+            self.handle(batch, kind).await?;
         }
-        Ok(meant)
+        Ok(())
     }
 
-    async fn read(&self, records: &mut Records, which: Meant<'_>) -> Result<Vec<Letter>, Error> {
+    async fn read(&self, records: &mut Records) -> Result<Vec<Letter>, Error> {
         let (mut batch, mut bytes) = (Vec::new(), 0);
         while batch.len() < BATCH_LETTERS_MAX
             && bytes < BATCH_BYTES_MAX
             && let Some(found) = records.next().await?
         {
-            let is_meant = |it: &Origin| match which {
-                Meant::Chosen(jobs) => jobs.contains(&it.topic, it.partition, it.offset),
-                Meant::Remembered | Meant::Counted | Meant::All => true,
-            };
-            let origin = Origin::of(&found.record).filter(|it| it.queue == self.change.queue && is_meant(it));
             // The others are settled too, so that the next pass needn't read them.
-            if origin.is_some() || self.change.jobs.is_none() {
-                bytes += found.record.value.as_ref().map_or(0, |value| value.len());
-                batch.push((found, origin));
-            }
+            let origin = Origin::of(&found.record).filter(|it| it.queue == self.change.queue);
+            bytes += found.record.value.as_ref().map_or(0, |value| value.len());
+            batch.push((found, origin));
         }
         Ok(batch)
     }
@@ -126,18 +137,14 @@ impl<'a> Pass<'a> {
         Ok(())
     }
 
-    async fn handle(&mut self, mut batch: Vec<Letter>, which: Meant<'_>) -> Result<(), Error> {
+    async fn handle(&mut self, mut batch: Vec<Letter>, kind: Kind) -> Result<(), Error> {
         let is_real = !self.change.is_dry_run;
-        if let Some(claimed) = self.claim(&batch, which).await? {
+        if let Some(claimed) = self.claim(&batch, kind).await? {
             let is_busy = |(found, origin): &mut Letter| {
                 origin.is_some()
                     && !claimed.contains(&(found.covered.topic_id, found.covered.partition, found.place().first))
             };
-            if let busy @ 1.. = batch.extract_if(.., is_busy).count() {
-                self.report
-                    .problems
-                    .push(format!("{busy} letters are left to another command, or are just being written"));
-            }
+            self.busy += batch.extract_if(.., is_busy).count();
         }
         if self.change.discards {
             return self.discard(batch).await;
@@ -205,7 +212,7 @@ impl<'a> Pass<'a> {
     }
 
     /// `None` if no claims are needed.
-    async fn claim(&mut self, batch: &[Letter], which: Meant<'_>) -> Result<Option<BTreeSet<(u64, u32, u64)>>, Error> {
+    async fn claim(&mut self, batch: &[Letter], kind: Kind) -> Result<Option<BTreeSet<(u64, u32, u64)>>, Error> {
         let mut wanted = Vec::new();
         for (found, origin) in batch {
             let Some(Origin { topic, partition, offset, .. }) = origin else { continue };
@@ -217,7 +224,7 @@ impl<'a> Pass<'a> {
                 ..JobRange::default()
             };
             // With the job, the queue refuses a letter that it has remembered since the list.
-            let names_job = !matches!(which, Meant::Remembered) && *offset < dlog_client::Offset::MAX.0;
+            let names_job = !matches!(kind, Kind::Remembered) && *offset < dlog_client::Offset::MAX.0;
             wanted.push(pair(found.place(), self.topic(topic).await?.filter(|_| names_job).map(job)));
         }
         if self.change.is_dry_run || self.old_topic.is_some() {
@@ -246,7 +253,12 @@ impl<'a> Pass<'a> {
             _ if record.value.is_none() && origin.message.ends_with(NOT_COPIED) => {
                 return Err("it lacks its job's record".into());
             }
-            None => return Err(format!("there is no topic {topic:.250} that this login may use")),
+            None => return Err(format!("topic {topic:.250} doesn't exist, or this login may not use it")),
+            Some(_) if !self.subscribed.contains(topic) => {
+                let add =
+                    command("dlog queue alter", &[self.change.queue], &(flag("--topic", topic) + " --from latest"));
+                return Err(format!("the queue doesn't read topic {topic}, and wouldn't get the job; `{add}` adds it"));
+            }
             Some((_, true)) if !self.change.overwrites => {
                 return Err(format!(
                     "{topic} is compacted, so the job would replace a newer value of its key; --overwrite allows that"
@@ -301,7 +313,10 @@ impl<'a> Pass<'a> {
 
     /// Completes the report.
     pub async fn finish(self) {
-        let Pass { change, report, written, failures, .. } = self;
+        let Pass { change, report, written, failures, busy, .. } = self;
+        if busy > 0 {
+            report.problems.push(format!("{busy} letters are left to another command, or are just being written"));
+        }
         if let Some((count, first)) = failures {
             report.problems.push(format!(
                 "{count} letters were not sent; retry once the cause is removed, or discard them; {first}"

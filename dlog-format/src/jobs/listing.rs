@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, VecDeque};
 /// A record with more is listed as if it were gone.
 const KEY_AND_HEADERS_MAX: usize = 16 * dlog_core::limits::KIB;
 
+#[derive(Clone)]
 pub struct Job {
     /// One offset, with what is known of its deliveries and its lock.
     pub place: JobRange,

@@ -38,7 +38,11 @@ impl Partitions {
                     self.written.insert(&topic, partition, 0..u64::MAX);
                     self.intact.insert(&topic, partition, 0..u64::MAX);
                 }
-                Err(error) => _ = self.failures.insert((topic, partition), error),
+                Err(error) => {
+                    let mut detail = error.detail().clone();
+                    detail.message = format!("{topic}/{partition}: {}", detail.message);
+                    self.failures.insert((topic, partition), detail.into());
+                }
             }
         }
     }

@@ -54,6 +54,11 @@ impl Offsets {
     }
 }
 
+/// The first half of a division.
+pub fn inside<T>([inside, _]: [Vec<T>; 2]) -> Vec<T> {
+    inside
+}
+
 pub fn part(whole: &JobRange, offsets: Range<u64>) -> JobRange {
     JobRange { first: offsets.start, end: offsets.end, ..whole.clone() }
 }

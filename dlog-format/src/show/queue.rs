@@ -18,6 +18,9 @@ pub struct QueueJson<'a> {
     topics: &'a [String],
     /// The number of further topics that the caller may not see. The sums include their jobs
     hidden_topics: u32,
+    /// Its dead-letter topic, and the former ones that may have its letters
+    #[schema(required = false)]
+    letter_topics: &'a [String],
     settings: SettingsJson<'a>,
     #[serde(flatten)]
     jobs: CountsJson,
@@ -192,6 +195,7 @@ impl<'a> QueueJson<'a> {
         QueueJson {
             queue: &queue.queue,
             topics: &queue.topics,
+            letter_topics: &queue.letter_topics,
             hidden_topics: queue.hidden_topics,
             settings,
             jobs: CountsJson::new(queue.jobs),

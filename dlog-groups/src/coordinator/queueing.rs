@@ -100,7 +100,11 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
             return Ok(Answer::Defined(definition));
         }
         let new = || Queue::new(name, definition.clone(), offsets_with_step(turn, state, name));
-        self.queues.entry(name.clone()).or_insert_with(new).define(turn, definition.clone(), &change.starts);
+        let queue = self.queues.entry(name.clone()).or_insert_with(new);
+        if let Some(topic) = change.former_dead_letter {
+            queue.keep_letter_topic(turn, topic);
+        }
+        queue.define(turn, definition.clone(), &change.starts);
         self.presets.remove(name, turn.changes);
         if self.groups.contains_key(name) {
             self.forget(name, turn.changes);
@@ -169,8 +173,8 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
     /// Drops the state in deleted topics. Nothing of a queue expires for its age.
     pub(super) fn drop_deleted_topics(&mut self, now: Now, exists: impl Fn(TopicId) -> bool, outcome: &mut Outcome<C>) {
         for queue in self.queues.values_mut() {
-            queue.drop_topics(&mut turn(now, outcome), |topic| !exists(topic));
-            queue.expire_letter_topics(&mut turn(now, outcome), |topic| !exists(topic));
+            queue.stores_letters = self.allows_letters;
+            queue.drop_deleted_topics(&mut turn(now, outcome), |topic| !exists(topic));
         }
     }
 

@@ -233,4 +233,10 @@ pub struct LettersFound {
     /// The queue's letters in it, in their order.
     #[prost(message, repeated, tag = "2")]
     pub letters: Vec<Span>,
+    /// The name of their topic.
+    #[prost(string, tag = "3")]
+    pub topic: String,
+    /// Whether `read` ends where the log does.
+    #[prost(bool, tag = "4")]
+    pub is_at_end: bool,
 }

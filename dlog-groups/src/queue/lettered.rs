@@ -4,9 +4,8 @@ use super::exchange::{Buried, LettersFound, Span};
 use super::request::{LetterChange, LetterPage, LetterRange};
 use super::{PAGE_RANGES_MAX, QUEUE_DEAD_RANGES_MAX, Queue, Turn};
 use crate::error::GroupError;
-use crate::message::{Fate, Message};
 use crate::request::Partition;
-use dlog_core::TopicId;
+use dlog_core::{PartitionIndex, TopicId};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -39,7 +38,8 @@ impl Queue {
         if from.is_none() {
             page.tails = self.letters.tails.iter().map(|(partition, tail)| (*partition, tail.first)).collect();
             page.deaths = self.deaths.0.values().rev().cloned().collect();
-            page.has_history = self.letters.tails.values().any(|tail| tail.has_history);
+            let with_history = self.letters.tails.iter().filter(|(_, tail)| tail.has_history);
+            page.topics_with_history = with_history.map(|((topic, _), _)| *topic).collect();
         }
         page
     }
@@ -55,6 +55,11 @@ impl Queue {
             return Err(GroupError::Full);
         }
         self.letters.count(turn.changes, found);
+        // A former dead-letter topic gets no further letters, so what others write there needs no read.
+        let is_former = self.definition.settings.dead_letter.as_ref().is_none_or(|name| name.as_str() != found.topic);
+        if is_former && found.is_at_end {
+            self.letters.complete_tail(turn.changes, found.read.partition());
+        }
         Ok(self.letters.uncounted(found.read.partition()))
     }
 
@@ -157,21 +162,13 @@ impl Queue {
         }
     }
 
-    /// Any partition can count them, since only the sum is shown.
-    fn drop_jobs(&mut self, turn: &mut Turn<'_>, span: Span, reason: &str) {
-        if let Some(partition) = self.ledgers.keys().next_back().copied() {
-            self.with(turn, partition, |ledger, step| {
-                ledger.count_dropped(step, span.end - span.first);
-                // No prefix of the step may lack both the letters and their count.
-                ledger.save(step);
-            });
-        }
-        let fate = Fate::Dead { reason: reason.to_owned(), is_kept: false };
-        turn.messages.push(Message::GivenUp { queue: self.name.clone(), span, fate });
+    /// Makes sure that the letters in a topic are still found once another one takes its place.
+    pub(crate) fn keep_letter_topic(&mut self, turn: &mut Turn<'_>, topic: TopicId) {
+        self.letters.keep_tail(turn.changes, (topic, PartitionIndex(0)));
     }
 
     /// For dead-letter topics that were deleted.
-    pub(crate) fn expire_letter_topics(&mut self, turn: &mut Turn<'_>, goes: impl Fn(TopicId) -> bool) {
+    pub(super) fn expire_letter_topics(&mut self, turn: &mut Turn<'_>, goes: impl Fn(TopicId) -> bool) {
         for partition in Vec::from_iter(self.letters.tails.keys().copied().filter(|(topic, _)| goes(*topic))) {
             self.expire_letters(turn, Span::new(partition, 0..u64::MAX));
             self.letters.drop_tail(turn.changes, partition);

@@ -149,7 +149,7 @@ impl Letters {
 
     /// Replaces unread offsets with the letters that were found there. Letters that were settled or
     /// remembered since the read stay so.
-    pub(super) fn count(&mut self, changes: &mut Vec<Change>, LettersFound { read, letters }: &LettersFound) {
+    pub(super) fn count(&mut self, changes: &mut Vec<Change>, LettersFound { read, letters, .. }: &LettersFound) {
         if read.offsets().is_empty() {
             return;
         }
@@ -163,6 +163,17 @@ impl Letters {
             let counted = Vec::from_iter(parts.filter(|part| !part.letters.offsets().is_empty()));
             self.replace(changes, unread.letters, &counted);
         }
+    }
+
+    /// Stores a partition's tail, even if nothing is known of it.
+    pub(super) fn keep_tail(&mut self, changes: &mut Vec<Change>, partition: Partition) {
+        let tail = self.tails.entry(partition).or_default();
+        changes.push((tail_key(&self.queue, partition), Some(tail.encode_to_vec())));
+    }
+
+    /// Notes that no letter waits in a partition's tail.
+    pub(super) fn complete_tail(&mut self, changes: &mut Vec<Change>, partition: Partition) {
+        self.set_tail(changes, partition, TailValue { is_complete: true, ..self.tail(partition) });
     }
 
     /// Forgets a partition whose ranges are gone.
@@ -235,7 +246,7 @@ impl Letters {
     fn set_tail(&mut self, changes: &mut Vec<Change>, partition: Partition, tail: TailValue) {
         if tail != self.tail(partition) {
             self.tails.insert(partition, tail);
-            changes.push((tail_key(&self.queue, partition), Some(tail.encode_to_vec())));
+            self.keep_tail(changes, partition);
         }
     }
 }

@@ -5,7 +5,8 @@ use super::exchange::Span;
 use super::ledger::Ledger;
 use super::request::LetterRange;
 use super::stored::{
-    self, DEAD, DEATHS, DeadValue, Death, LETTERS, LettersValue, NEXTS, NextValue, RUNS, RunValue, TAILS, TailValue,
+    self, DEAD, DEATHS, DROPPED, DeadValue, Death, Dropped, LETTERS, LettersValue, NEXTS, NextValue, RUNS, RunValue,
+    TAILS, TailValue,
 };
 use super::{Queue, Turn};
 use crate::machine::StateView;
@@ -86,6 +87,12 @@ impl Stored {
             let (name, number) = stored::death_of(&key)?;
             match self.queues.get_mut(name) {
                 Some((queue, _)) => _ = queue.deaths.0.insert(number, Death::decode(value).ok()?),
+                None => self.orphans.push(key.to_vec()),
+            }
+        }
+        for (key, value) in state.scan(DROPPED) {
+            match self.queues.get_mut(str::from_utf8(&key[DROPPED.len()..]).ok()?) {
+                Some((queue, _)) => queue.dropped = Dropped::decode(value).ok()?,
                 None => self.orphans.push(key.to_vec()),
             }
         }

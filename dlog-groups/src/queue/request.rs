@@ -1,7 +1,7 @@
 //! The requests about queues, and their answers.
 
 use super::exchange::{Buried, Exchange, Exchanged, LettersFound, Setter, Span};
-use super::stored::Death;
+use super::stored::{Death, Dropped};
 use crate::request::{CommittedOffset, Partition};
 use dlog_core::TopicId;
 use dlog_core::queue::Settings;
@@ -148,8 +148,8 @@ pub struct LetterPage {
     pub tails: BTreeMap<Partition, u64>,
     /// On the first page: the newest first.
     pub deaths: Vec<Death>,
-    /// On the first page: whether the queue has ever remembered or settled a letter.
-    pub has_history: bool,
+    /// On the first page: where the queue has ever remembered or settled a letter.
+    pub topics_with_history: BTreeSet<TopicId>,
 }
 
 /// Neighbouring jobs with the same history.
@@ -187,6 +187,8 @@ pub struct Configure {
     /// `None` restores a default.
     pub settings: BTreeMap<String, Option<String>>,
     pub setter: Setter,
+    /// From level 8 on: the dead-letter topic that this change replaces.
+    pub former_dead_letter: Option<TopicId>,
     pub is_dry_run: bool,
 }
 
@@ -246,6 +248,7 @@ pub struct Status {
     pub partitions: BTreeMap<Partition, Progress>,
     /// Whether only retries are handed out.
     pub is_full: bool,
+    pub dropped: Dropped,
     /// The dead jobs with letters that it remembers.
     pub remembered: u64,
     /// The first offset that may have a waiting letter, in the partitions that have ranges.

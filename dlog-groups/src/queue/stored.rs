@@ -9,6 +9,7 @@
 //! | `letters/`, and then as `run/`, of a dead-letter topic; from level 8 on | [`LettersValue`] |
 //! | `tail/`, and then as `next/`, of a dead-letter topic; from level 8 on | [`TailValue`] |
 //! | `death/`, the name as in `position/`, and a number (u64 BE); from level 8 on | [`Death`] |
+//! | `dropped/` and the name; from level 8 on | [`Dropped`] |
 //! | `preset/` and the name; from level 7 on | [`QueueValue`] without topics |
 
 use super::exchange::{Setter, Span};
@@ -28,6 +29,7 @@ pub(super) const DEAD: &[u8] = b"dead/";
 pub(super) const LETTERS: &[u8] = b"letters/";
 pub(super) const TAILS: &[u8] = b"tail/";
 pub(super) const DEATHS: &[u8] = b"death/";
+pub(super) const DROPPED: &[u8] = b"dropped/";
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct QueueValue {
@@ -80,6 +82,16 @@ pub(super) struct TailValue {
     /// Whether a letter was remembered or settled here. Counting doesn't set it.
     #[prost(bool, tag = "3")]
     pub(super) has_history: bool,
+}
+
+/// The dropped dead jobs that no partition counts: those of deleted topics, and of counted letters.
+#[derive(Clone, Copy, PartialEq, prost::Message)]
+pub struct Dropped {
+    #[prost(uint64, tag = "1")]
+    pub count: u64,
+    /// When it last grew.
+    #[prost(int64, tag = "2")]
+    pub at_ms: i64,
 }
 
 /// Jobs that have died together.
@@ -145,6 +157,10 @@ pub(super) struct Delay {
 
 pub(super) fn queue_key(queue: &str) -> Vec<u8> {
     [QUEUES, queue.as_bytes()].concat()
+}
+
+pub(super) fn dropped_key(queue: &str) -> Vec<u8> {
+    [DROPPED, queue.as_bytes()].concat()
 }
 
 pub(super) fn preset_key(name: &str) -> Vec<u8> {

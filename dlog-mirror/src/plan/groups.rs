@@ -5,6 +5,7 @@ use super::{Options, Plan, Purpose, Step};
 use crate::facts::{Committed, Facts, Group, GroupCopy, History, State, Topic};
 use crate::verdict::{Finding, GroupState, Severity, list};
 use dlog_client::v1::GroupPosition;
+use dlog_core::queue::settings::{DEAD_LETTER, RETRY_DELAY};
 use dlog_core::text::{command, flag, quote};
 use std::cmp::Ordering;
 
@@ -62,6 +63,25 @@ pub fn plan(facts: &Facts, group: &Group, options: &Options, plan: &mut Plan) {
     if options.purpose != Purpose::Run {
         plan.verdict.findings.extend(differences(group));
     }
+    if options.purpose == Purpose::Promote {
+        plan.verdict.findings.extend(dead_jobs(group));
+    }
+}
+
+/// Kafka's protocol doesn't tell which jobs are dead, or whether any is.
+fn dead_jobs(group: &Group) -> Option<Finding> {
+    let (name, settings) = (quote(&group.name), &group.queue.as_ref()?.settings);
+    let detail = match settings.get(DEAD_LETTER).filter(|topic| !topic.is_empty()) {
+        Some(topic) => format!(
+            "the dead jobs of queue {name} will be its letters in {topic}, even those that were retried or discarded"
+        ),
+        // Only dlog has this setting, and Kafka keeps no dead jobs.
+        None if settings.contains_key(RETRY_DELAY) => format!("if queue {name} has dead jobs, they are not copied"),
+        None => return None,
+    };
+    let list = command("dlog queue jobs", &[&group.name], "--state dead");
+    let next = format!("compare `{list}` in both clusters before a retry");
+    Some(Finding::new("dead_jobs_uncopied", Severity::Warning, detail, next).of_group(&group.name))
 }
 
 /// How a group will behave otherwise in dlog, although its offsets are copied.

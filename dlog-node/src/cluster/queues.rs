@@ -11,7 +11,7 @@ use crate::state::context::NodeContext;
 use crate::state::groups::{Groups, MeasuredQueue};
 use dlog_core::{Offset, text};
 use dlog_groups::queue::exchange::{Exchange, Offer, Span};
-use dlog_groups::queue::{Answer, Definition, LetterChange, Progress, Request, Status};
+use dlog_groups::queue::{Answer, Definition, Dropped, LetterChange, Progress, Request, Status};
 use dlog_groups::request::Partition;
 use dlog_protocol::v1::{
     DescribeQueueResponse, JobCounts, NodeTrouble, QueueDefinition, QueuePartition, UnreadRecords,
@@ -114,7 +114,12 @@ fn describe(
     status: Status,
     found: &BTreeMap<Place, UnreadRecords>,
 ) -> MeasuredQueue {
+    // The coordinator learns of a deleted topic only later.
+    let deleted = status.partitions.iter().filter(|((topic, _), _)| catalogue.was_topic_deleted(*topic));
+    let dropped = deleted.map(|(_, it)| Dropped::with_topic(it, wall_clock().0)).fold(status.dropped, Dropped::plus);
     let mut measured = MeasuredQueue {
+        dropped: dropped.count,
+        dropped_ms: dropped.at_ms,
         kept: status.remembered + status.counted,
         counted: status.counted,
         uncounted: letters::uncounted(catalogue, &status, found),

@@ -50,7 +50,7 @@ pub struct DeadArgs {
     /// All of its dead jobs
     #[arg(long, required_unless_present = "jobs")]
     dead: bool,
-    /// Only this dead job; can be repeated
+    /// Only this dead job, or the job of this letter; can be repeated
     #[arg(long = "job", value_name = "TOPIC:PARTITION:OFFSET", value_parser = dlog_format::jobs::place)]
     jobs: Vec<(String, u32, u64)>,
     /// Only say what would be done

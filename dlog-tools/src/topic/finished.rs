@@ -3,6 +3,7 @@
 use crate::backup::create::sees_all;
 use crate::queue_losses::{Queues, dead_jobs, has_letters_in, waiting_letters};
 use anyhow::{Context, ensure};
+use dlog_client::queue::QueueDescription;
 use dlog_client::{Admin, Client, Error};
 use dlog_core::text::escape;
 use std::collections::BTreeMap;
@@ -33,9 +34,9 @@ impl Readers {
             }
             // Dead letters are needed until they are settled.
             if has_letters_in(queue, topic) {
-                let starts = of_letters(client, &queue.queue, topic).await;
+                let starts = of_letters(client, queue, topic).await;
                 let starts = starts.with_context(|| format!("can't tell which letters {name} needs"))?;
-                readers.insert(format!("the dead jobs of {name}"), starts);
+                readers.extend(starts.map(|starts| (format!("the dead jobs of {name}"), starts)));
             }
         }
         let groups = admin.list_groups_of(topic).await.context("can't list its groups")?;
@@ -73,12 +74,17 @@ async fn of_queue(admin: &Admin, queue: &str, topic: &str) -> Result<Starts, Err
     Ok(starts)
 }
 
-async fn of_letters(client: &Client, queue: &str, topic: &str) -> Result<Starts, Error> {
+/// A queue is no reader of a former dead-letter topic in which nothing waits.
+async fn of_letters(client: &Client, queue: &QueueDescription, topic: &str) -> Result<Option<Starts>, Error> {
     // A letter that is written meanwhile is beyond these ends.
     let ends = client.admin().offsets(topic, &[], Default::default()).await?;
     let mut starts = Starts::from_iter(ends.iter().map(|it| (it.partition, it.high_watermark)));
-    for (partition, offset) in waiting_letters(client, queue, topic).await? {
+    let letters = waiting_letters(client, &queue.queue, topic).await?;
+    if letters.is_empty() && queue.dead_letter.as_deref() != Some(topic) {
+        return Ok(None);
+    }
+    for (partition, offset) in letters {
         starts.entry(partition).and_modify(|start| *start = offset.min(*start));
     }
-    Ok(starts)
+    Ok(Some(starts))
 }

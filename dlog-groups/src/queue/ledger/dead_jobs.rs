@@ -77,7 +77,7 @@ impl Ledger {
         (self.marks.dead, self.marks.revived) = (self.marks.dead - count, self.marks.revived + count);
     }
 
-    pub(in crate::queue) fn count_dropped(&mut self, step: &Step<'_>, count: u64) {
+    fn count_dropped(&mut self, step: &Step<'_>, count: u64) {
         if count > 0 {
             self.marks.dropped += count;
             self.marks.dropped_ms = step.now.wall_ms;

@@ -78,7 +78,7 @@ pub fn list_jobs(call: Operation) -> Operation {
 }
 
 fn changes_dead_jobs(call: Operation, summary: &'static str) -> Operation {
-    let job = query("job", "TOPIC:PARTITION:OFFSET of a dead job", Array::new(string()));
+    let job = query("job", "TOPIC:PARTITION:OFFSET of a dead job, or of its letter", Array::new(string()));
     call.summary(summary).common([dry_run(), switch("all", "All dead jobs, in place of job"), job]).returns::<Report>()
 }
 

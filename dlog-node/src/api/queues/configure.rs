@@ -142,6 +142,10 @@ impl QueueApi {
             }
         }
         let settings = known.changed(&change).map_err(|error| refusal(&error))?.settings;
+        if catalogue.level() >= LEVEL_OF_LETTERS && exists && settings.dead_letter != known.settings.dead_letter {
+            let former = known.settings.dead_letter.as_ref().and_then(|name| catalogue.topic_by_name(name.as_str()));
+            change.former_dead_letter = former.map(|topic| topic.topic);
+        }
         let added = change.topics.difference(&known.topics).map(|name| id_of(&catalogue, name));
         // dlog's clients repeat the call, whereas Kafka's next heartbeat is seconds away.
         let patience = if request.kafka_defaults { ELECTIONS } else { Duration::ZERO };

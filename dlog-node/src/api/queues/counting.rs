@@ -43,11 +43,13 @@ impl QueueApi {
 
     /// It searches at least once, so that a slow partition stops no other.
     async fn count_in(&self, queue: &str, span: Span, deadline: Instant) -> Result<bool, ErrorDetail> {
-        let rest = |next: Range<u64>| Span::new(span.partition(), next.start..next.end.min(span.end));
+        let rest = |next: Range<u64>| Span::new(span.partition(), next);
+        // What was written after the measurement can wait for the next one.
+        let is_due = |next: Span| next.first < next.end.min(span.end);
         // Letters may have been settled or counted since the measurement.
-        let nothing = LettersFound { read: rest(0..0), letters: Vec::new() };
+        let nothing = LettersFound { read: rest(0..0), ..LettersFound::default() };
         let mut next = rest(self.store_found(queue, nothing).await?);
-        while next.first < next.end {
+        while is_due(next) {
             let found =
                 timeout(SEARCH_TIMEOUT, self.search_at_leader(&LetterSearch { queue: queue.to_owned(), span: next }))
                     .await;
@@ -57,7 +59,7 @@ impl QueueApi {
             }
             next = rest(self.store_found(queue, found).await?);
             if Instant::now() >= deadline {
-                return Ok(next.offsets().is_empty());
+                return Ok(!is_due(next));
             }
         }
         Ok(true)
@@ -91,16 +93,18 @@ impl QueueApi {
 
     async fn search_here(&self, LetterSearch { queue, span }: &LetterSearch) -> Result<LettersFound, ErrorDetail> {
         let (catalogue, (topic, index)) = (self.context().catalogue(), span.partition());
-        let log = lookup::partition(&catalogue, lookup::topic(&catalogue, &TopicRef::Id(topic))?, index)?.log;
+        let topic = lookup::topic(&catalogue, &TopicRef::Id(topic))?;
+        let log = lookup::partition(&catalogue, topic, index)?.log;
         let reader = PartitionReader::new(&self.context().leading_replica(log)?.0, Isolation::Uncommitted);
-        let offsets = Offset(span.first)..reader.replica.progress().high_watermark.min(Offset(span.end));
-        let mut found = LettersFound { read: Span { end: span.first, ..*span }, letters: Vec::new() };
+        let end = reader.replica.progress().high_watermark;
+        let (offsets, read) = (Offset(span.first)..end.min(Offset(span.end)), Span { end: span.first, ..*span });
+        let mut found = LettersFound { read, topic: topic.name.to_string(), ..LettersFound::default() };
         if offsets.is_empty() {
             return Ok(found);
         }
         let wanted = Wanted { offsets, bytes_max: SEARCH_BYTES_MAX, is_plain: true };
         for piece in reader.pieces(&self.splits, self.context().memory(), &wanted).await? {
-            found.read.end = piece.offsets.end.0;
+            (found.read.end, found.is_at_end) = (piece.offsets.end.0, piece.offsets.end >= end);
             let Content::Batch(batch) = piece.content else { continue };
             for one in decode_records(&batch).into_iter().flatten().map_while(Result::ok) {
                 if Origin::of(&one.record).is_some_and(|origin| origin.queue == *queue) {

@@ -162,7 +162,7 @@ impl QueueApi {
             tails: page.tails.into_iter().map(|(at, first)| named(Span::new(at, first..Offset::MAX.0))).collect(),
             deaths: page.deaths.into_iter().map(death).collect(),
             tails_are_empty: tails_are_empty,
-            has_history: page.has_history,
+            has_history: page.topics_with_history.iter().any(|topic| catalogue.topic(*topic).is_some()),
         }))
     }
 
@@ -190,7 +190,7 @@ impl QueueApi {
                 "give {PAGE_RANGES_MAX} ranges of letters at most, each with as many jobs or none"
             )));
         }
-        self.check_topics_of(caller, &request.ranges)?;
+        self.check_topics_of(caller, &request)?;
         self.check_has_letters(&request.queue).await?;
         let jobs = request.ranges.iter().filter_map(|range| range.jobs.as_ref());
         let count = jobs.fold(0, |sum: u64, jobs| sum.saturating_add(jobs.end - jobs.first));
@@ -204,11 +204,14 @@ impl QueueApi {
         audit::record(self.context(), caller, what, carry_out, is_applied).await
     }
 
-    /// The caller must be allowed to read the jobs, or else their letters.
-    fn check_topics_of(&self, caller: &Caller, ranges: &[v1::LetterRange]) -> Result<(), ErrorDetail> {
+    /// The caller must be allowed to read the jobs, or else their letters. A queue's admin may
+    /// discard the letters that it can't read.
+    fn check_topics_of(&self, caller: &Caller, request: &v1::ChangeLettersRequest) -> Result<(), ErrorDetail> {
         let catalogue = self.context().catalogue();
         let exists = |range: &&JobRange| !catalogue.was_topic_deleted(TopicId(range.topic_id));
-        let named = ranges.iter().filter_map(|it| it.jobs.iter().chain(&it.letters).find(exists));
+        let ranges =
+            request.ranges.iter().filter(|it| it.jobs.is_some() || request.change() != v1::LetterChange::Discard);
+        let named = ranges.filter_map(|it| it.jobs.iter().chain(&it.letters).find(exists));
         let mut topics = BTreeSet::from_iter(named.map(|range| TopicId(range.topic_id))).into_iter();
         topics.try_for_each(|topic| lookup::check_permission(caller, Operation::Read, &catalogue, &TopicRef::Id(topic)))
     }

@@ -200,8 +200,11 @@ fn merged(known: Vec<GroupFile>, now: &[GroupFile], are_all: bool, ids: &BTreeMa
         positions.retain(is_other);
         positions.extend(group.positions.iter().filter_map(with_id));
     }
-    // A queue has no start in a topic that was made again, until its first take.
-    let reads_saved = |queue: &QueueFile| queue.topics.iter().any(|topic| ids.contains_key(topic.as_str()));
+    // A queue has no start in a topic that was made again, until its first take. The jobs of a deleted
+    // topic may have letters.
+    let reads_saved = |queue: &QueueFile| {
+        queue.topics.iter().map(String::as_str).chain(queue.letters.topics()).any(|topic| ids.contains_key(topic))
+    };
     let unstarted = Vec::from_iter(
         now.iter().filter(|group| group.queue.as_ref().is_some_and(reads_saved)).map(|group| &group.group),
     );

@@ -3,6 +3,7 @@
 use dlog_client::v1::JobRange;
 use dlog_client::{Admin, Error, ErrorCode};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 #[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 pub struct LettersFile {
@@ -33,6 +34,12 @@ impl From<JobRange> for Offsets {
 impl LettersFile {
     pub fn is_empty(&self) -> bool {
         self.remembered.is_empty() && self.unremembered.is_empty() && self.settled.is_empty()
+    }
+
+    /// The topics in which it knows of letters.
+    pub fn topics(&self) -> BTreeSet<&str> {
+        let remembered = self.remembered.iter().map(|[letters, _]| letters);
+        remembered.chain(&self.unremembered).chain(&self.settled).map(|it| it.topic.as_str()).collect()
     }
 
     /// Read it before the starts and the records. Then no job is missed that dies or is retried meanwhile.
@@ -72,6 +79,9 @@ impl LettersFile {
                 Some(jobs) => file.remembered.push([letters, jobs.into()]),
                 None => file.unremembered.push(letters),
             }
+        }
+        if !page.tails_are_empty {
+            file.unremembered.extend(page.tails.into_iter().map(Offsets::from));
         }
         Ok(file)
     }

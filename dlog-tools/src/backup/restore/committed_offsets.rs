@@ -109,7 +109,9 @@ pub async fn restore(
             count(group, restore_one(client, archive, group, &by_name).await?);
             continue;
         };
-        if !queue.topics.iter().any(|topic| by_name.contains_key(topic.as_str())) {
+        // A copy of the letters under another name is only there to be looked at.
+        let has_letters = queue.letters.topics().iter().any(|it| by_name.get(it).is_some_and(|plan| plan.name == *it));
+        if !has_letters && !queue.topics.iter().any(|topic| by_name.contains_key(topic.as_str())) {
             continue;
         }
         let cannot = || format!("can't restore queue {}", escape(&group.group));
@@ -124,7 +126,7 @@ pub async fn restore(
         queues::restore_dead_jobs(client, archive, ahead, &plans).await.with_context(cannot)?;
         let mut with_letters = plans.clone();
         with_letters.extend(by_name.iter().filter(|(name, _)| !queue.topics.iter().any(|own| own == *name)));
-        super::letters::restore(&admin, archive, &group.group, &queue.letters, &with_letters)
+        super::letters::restore(&admin, archive, &group.group, &queue.letters, &with_letters, existing.is_some())
             .await
             .with_context(cannot)?;
         queues::warn_of_finished_jobs(group, &plans, existing.as_ref());

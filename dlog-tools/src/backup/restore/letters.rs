@@ -5,11 +5,13 @@ use super::queues::{Plans, restored_ranges};
 use crate::backup::archive::Archive;
 use crate::backup::archive::letters::{LettersFile, Offsets};
 use dlog_client::v1::{DeadJobsChange, JobRange, LetterChange};
-use dlog_client::{Admin, ErrorCode};
-use dlog_core::text::command;
+use dlog_client::{Admin, ErrorCode, Offset};
+use dlog_core::text::{command, escape};
 use dlog_format::jobs::{follows, pair};
 use dlog_format::out;
 use std::collections::BTreeMap;
+
+const START_OVER: &str = "to get exactly the backup's, delete the queue, and restore all its topics together";
 
 /// A queue that has remembered or settled letters keeps its own knowledge.
 pub async fn restore(
@@ -18,12 +20,20 @@ pub async fn restore(
     queue: &str,
     file: &LettersFile,
     plans: &Plans<'_>,
+    has_existed: bool,
 ) -> anyhow::Result<()> {
     if file.is_empty() {
         return Ok(());
     }
     match admin.list_letters(queue, None).await {
         Ok(known) if !known.has_history => {}
+        Ok(_) if file.topics().iter().any(|topic| plans.get(topic).is_some_and(|plan| !plan.is_original)) => {
+            out::note(format!(
+                "warning: queue {} keeps its own dead jobs, and takes added letters for further ones; {START_OVER}",
+                escape(queue)
+            ));
+            return Ok(());
+        }
         Err(error) if !matches!(error.code(), ErrorCode::Unsupported | ErrorCode::GroupInUse) => {
             return Err(error.into());
         }
@@ -55,10 +65,13 @@ pub async fn restore(
     if let count @ 1.. = without_records.iter().map(|it| it.end - it.first).sum::<u64>() {
         let list = command("dlog queue jobs", &[queue], "--state dead");
         out::note(format!("{count} dead jobs have only their letters; `{list}` has them"));
+        if has_existed {
+            out::note(format!("warning: queue {} may have these dead jobs twice; {START_OVER}", escape(queue)));
+        }
     }
     without_records.extend(restored(admin, archive, plans, whole(&file.unremembered)).await?.into_iter().flatten());
     let remembered = remembered.into_iter().map(|[letters, jobs]| pair(letters, Some(jobs)));
-    let waiting = Vec::from_iter(remembered.chain(without_records.into_iter().map(|letters| pair(letters, None))));
+    let waiting = Vec::from_iter(without_records.into_iter().map(|letters| pair(letters, None)).chain(remembered));
     admin.change_letters(queue, LetterChange::Restore, &waiting).await?;
     let settled = restored(admin, archive, plans, whole(&file.settled)).await?;
     let settled = Vec::from_iter(settled.into_iter().flatten().map(|letters| pair(letters, None)));
@@ -83,8 +96,11 @@ async fn restored(
     let mut all = vec![None; saved.len()];
     for ((topic, id, partition), indexes) in by_partition {
         let Some(plan) = plans.get(topic).filter(|plan| plan.topic.id == id) else { continue };
-        let (topic_id, ranges) =
-            (admin.topic_id(&plan.name).await?.0, Vec::from_iter(indexes.iter().map(|it| saved[*it].1)));
+        let Some(has) = plan.topic.partitions.get(partition as usize) else { continue };
+        // A tail has no end of its own.
+        let bounded = |offset| if offset == Offset::MAX.0 { plan.topic.offsets(has).end } else { offset };
+        let ranges = Vec::from_iter(indexes.iter().map(|it| saved[*it].1.map(bounded)));
+        let topic_id = admin.topic_id(&plan.name).await?.0;
         let ranges = tokio::task::block_in_place(|| restored_ranges(archive, plan, partition, &ranges))?;
         for (index, [first, end]) in indexes.into_iter().zip(ranges) {
             all[index] = (first < end).then(|| JobRange { topic_id, partition, first, end, ..JobRange::default() });

@@ -98,7 +98,10 @@ pub async fn restore(
 ) -> Result<(), Error> {
     let topics = Vec::from_iter(queue.topics.iter().filter_map(|topic| Some(plans.get(topic.as_str())?.name.clone())));
     if topics.is_empty() {
-        return Ok(());
+        if exists {
+            return Ok(());
+        }
+        out::note(format!("queue {} is restored for its dead letters, without any of its topics", escape(name)));
     }
     let mut settings = if exists { admin.queue_definition(name).await?.settings } else { queue.settings.clone() };
     let from = settings.remove(FROM);

@@ -20,7 +20,8 @@ fn promote(turn: &Turn, source: Cluster) -> Cluster {
     let standby = Cluster::start_in(&turn.dir().join("target"), 1, &[]);
     ok(&standby, &format!("mirror run --once --source {}", source.servers()));
     assert_eq!(describe(&standby)["dead_waiting"], 0, "the source answers for them");
-    ok(&standby, &format!("mirror promote --source {}", source.servers()));
+    ok(&standby, &format!("mirror promote --source {}", source.servers()))
+        .expect_says(&["will be its letters in failed"]);
     source.finish();
     standby
 }
@@ -41,11 +42,12 @@ fn restore_without_records(turn: &Turn, source: Cluster) -> Cluster {
 
 fn recreate_with_another_topic_and_restore(turn: &Turn, cluster: Cluster) -> Cluster {
     ok(&cluster, "queue delete q --yes");
-    ok(&cluster, "queue create q --topic t --from latest --dead-letter failed");
-    await_dead_waiting(&cluster, 6);
+    ok(&cluster, "queue create q --topic t --from latest --dead-letter failed --remember-dead false");
     ok(&cluster, "topic create later");
     ok(&cluster, "queue alter q --dead-letter later");
-    restore(turn, cluster)
+    let target = restore(turn, cluster);
+    ok(&target, "queue alter q --remember-dead true");
+    target
 }
 
 fn await_warning(cluster: &Cluster, code: &str, text: &str) {
@@ -155,7 +157,12 @@ fn a_worker_needs_no_access_to_the_letters_and_a_second_copy_is_no_second_job() 
     ok(&cluster, "topic create t failed");
     ok(&cluster, "queue create q --topic t --dead-letter failed --lock 1h --timeout 60s");
     let login = turn.dir().join("worker.login");
-    ok(&cluster, &format!("user create worker --read t --group q --save {}", login.display()));
+    ok(&cluster, &format!("user create worker --read t --group q --group-admin q --save {}", login.display()));
+    write_letters(&cluster, "q", "-p 0", 1);
+    await_dead_waiting(&cluster, 1);
+    let admin = cluster.login.replace(login.clone());
+    ok(&cluster, "queue discard q --dead --yes").expect_says(&["discarded 1"]);
+    cluster.login = admin;
     produce(&cluster, "t", 0..1);
     reject_next(&cluster, "q", 1);
     write_letters(&cluster, "q", "-p 0", 1);

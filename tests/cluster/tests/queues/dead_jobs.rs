@@ -123,8 +123,8 @@ fn of_a_compacted_topic_replace_no_newer_value_unasked() {
     await_counts(&cluster, &[("dead", 1)]);
     ok(&cluster, "topic trim failed --to 1 --dry-run").expect_says(&["never retried"]);
     dlog(&cluster, "queue retry q --dead --timeout 60s").expect_code(1).expect_says(&["retried 0", "--overwrite"]);
+    ok(&cluster, "queue alter q --dead-letter= --remember-dead true");
     ok(&cluster, "queue retry q --dead --overwrite").expect_says(&["retried 1"]);
-    ok(&cluster, "queue alter q --dead-letter= --remember-dead true").expect_says(&["letters in failed"]);
     cluster.finish();
 }
 

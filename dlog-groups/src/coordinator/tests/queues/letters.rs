@@ -18,7 +18,12 @@ fn change(change: LetterChange, offsets: Range<u64>) -> Asked {
 
 /// A node has read these offsets, and found the queue's letters at some of them.
 fn count(read: Range<u64>, own: &[Range<u64>]) -> Asked {
-    let found = LettersFound { read: letters(read), letters: own.iter().cloned().map(letters).collect() };
+    let found = LettersFound {
+        read: letters(read),
+        letters: own.iter().cloned().map(letters).collect(),
+        topic: "failed".into(),
+        is_at_end: true,
+    };
     Asked::CountLetters { queue: "q".into(), found }
 }
 
@@ -38,9 +43,13 @@ impl World {
         outcome.changes.into_iter().map(successor).collect()
     }
 
-    fn counted(&mut self) -> u64 {
+    fn letter_status(&mut self) -> crate::queue::Status {
         let Ok(Told::Status(status)) = self.tell(Asked::Status { queue: "q".into() }) else { panic!("no status") };
-        status.counted
+        status
+    }
+
+    fn counted(&mut self) -> u64 {
+        self.letter_status().counted
     }
 
     fn with_letters(remembers: &str) -> World {
@@ -185,8 +194,8 @@ fn that_were_counted_are_dropped_with_their_letters_unless_remembering_is_off() 
         world.fail_over();
         assert_eq!((world.counted(), world.waiting()), (counted, (vec![(0..2, None), (5..8, None)], 9)));
         world.changed(change(LetterChange::Expire, 0..6));
-        assert_eq!((world.counted(), world.progress().dropped), (counted - dropped, dropped));
-        assert!(!world.page().has_history, "a restore can still tell it which letters wait");
+        assert_eq!((world.counted(), world.letter_status().dropped.count), (counted - dropped, dropped));
+        assert!(world.page().topics_with_history.is_empty(), "a restore can still tell it which letters wait");
     }
 }
 
@@ -236,7 +245,7 @@ fn no_prefix_of_a_step_loses_a_counted_letter_without_a_warning() {
         for mut next in world.after_each_prefix(asked) {
             next.coordinator.allow_dead_jobs();
             next.tell(count(0..20, &own)).expect("it has room");
-            let known = next.counted() + next.progress().dropped;
+            let known = next.counted() + next.letter_status().dropped.count;
             assert!(known == 8 || (known > 8 && !is_count), "{:?}", next.waiting());
         }
     }
@@ -251,4 +260,29 @@ fn counted_letters_leave_room_for_jobs_that_die_later() {
     assert_eq!(world.tell(count(250_000..250_009, &[250_001..250_002, 250_004..250_005])), Err(GroupError::Full));
     world.bury_at(0..1, 250_009);
     assert_eq!(world.changed(change(LetterChange::Retry, 250_000..250_010)), 1);
+}
+
+#[test]
+fn a_former_topic_is_read_only_up_to_its_end() {
+    let mut world = World::with_letters("true");
+    let change = Configure { former_dead_letter: Some(TopicId(77)), ..configure(true, &[(DEAD_LETTER, "later")]) };
+    world.tell(Asked::Configure(change)).expect("it is valid");
+    world.fail_over();
+    assert_eq!(world.letter_status().uncounted[&letters(0..0).partition()], 0..u64::MAX);
+    assert_eq!(world.tell(count(0..9, &[])), Ok(Told::Uncounted(9..9)));
+}
+
+#[test]
+fn the_dead_jobs_of_deleted_topics_stay_counted_as_dropped() {
+    let mut world = World::with_letters("true");
+    world.exchange(take(1, 5, 0..5));
+    world.bury_at(0..5, 0);
+    world.changed(change(LetterChange::Expire, 0..2));
+    let mut outcome = Outcome::default();
+    world.coordinator.drop_deleted_topics(world.now, |_| false, &mut outcome);
+    world.keep(outcome);
+    world.fail_over();
+    assert_eq!(world.letter_status().dropped.count, 5);
+    world.answer_to(Request::Delete { group: "q".into(), keeps_settings: false }).expect("nothing is locked");
+    assert!(world.state.0.is_empty(), "{:?}", world.state.0);
 }
