@@ -193,11 +193,14 @@ impl QueueApi {
         let catalogue = self.context().catalogue();
         let info = lookup::topic(&catalogue, &TopicRef::Id(topic))?;
         let log = lookup::partition(&catalogue, info, index)?.log;
-        let (node, _) = self.groups.metadata().leaders(&catalogue, &[info]).await.of(log).ok_or_else(|| {
-            ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Service, format!("{}/{index} has no leader", info.name))
-        })?;
+        let (node, _) =
+            self.groups.metadata().leaders(&catalogue, &[info]).await.of(log).ok_or_else(|| no_leader(info, index))?;
         Ok(Some(node).filter(|node| *node != self.context().node_id()))
     }
+}
+
+pub(super) fn no_leader(topic: &TopicInfo, index: PartitionIndex) -> ErrorDetail {
+    ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Service, format!("{}/{index} has no leader", topic.name))
 }
 
 pub(super) fn late(who: &str) -> ErrorDetail {

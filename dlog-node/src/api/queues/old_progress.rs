@@ -1,14 +1,17 @@
 //! The second queue in which the command of version 0.6 notes how far it has sent letters back.
 
+use super::dead_letters::no_leader;
 use super::{QueueApi, in_time};
+use crate::api::lookup;
 use crate::auth::Caller;
-use dlog_core::PartitionIndex;
+use crate::cluster::unread;
 use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_core::queue::settings::DEAD_LETTER;
 use dlog_core::queue::{progress_for, progress_of, reads_letters};
+use dlog_core::{Offset, PartitionIndex};
 use dlog_groups::queue::exchange::Span;
 use dlog_groups::queue::{LetterChange, LetterRange, Request};
-use dlog_protocol::v1::{DescribeQueueRequest, DescribeQueueResponse};
+use dlog_protocol::v1::{DescribeQueueRequest, DescribeQueueResponse, QueuePartition};
 use dlog_replication::level::LEVEL_OF_LETTERS;
 
 impl QueueApi {
@@ -25,14 +28,27 @@ impl QueueApi {
         if !reads_letters(&progress.definition.unwrap_or_default().topics, letter_topics) {
             return Ok(());
         }
-        let catalogue = self.context().catalogue();
-        let sent = progress.partitions.iter().filter(|it| it.start > 0).filter_map(|it| {
-            let partition = (catalogue.topic_by_name(&it.topic)?.topic, PartitionIndex(it.partition));
-            Some(LetterRange::new(Span::new(partition, 0..it.start), None))
-        });
-        let request =
-            Request::ChangeLetters { queue: queue.to_owned(), change: LetterChange::Settle, ranges: sent.collect() };
+        let ranges = self.sent_letters(&progress.partitions).await?;
+        let request = Request::ChangeLetters { queue: queue.to_owned(), change: LetterChange::Settle, ranges };
         self.ask(request).await.map(drop)
+    }
+
+    /// The letters before the starts. Retention moves a start too, and what it has deleted was never sent.
+    async fn sent_letters(&self, partitions: &[QueuePartition]) -> Result<Vec<LetterRange>, ErrorDetail> {
+        let (catalogue, mut sent) = (self.context().catalogue(), Vec::new());
+        for one in partitions {
+            let Some(topic) = catalogue.topic_by_name(&one.topic) else { continue };
+            let info = lookup::partition(&catalogue, topic, PartitionIndex(one.partition))?;
+            let mut first = 0;
+            if one.jobs.is_some_and(|jobs| jobs.lost > 0) {
+                let found = unread::find(self.context(), [(info.log, Offset(one.start))].into()).await.pop_first();
+                first = found.ok_or_else(|| no_leader(topic, info.index))?.1.log_start;
+            }
+            if first < one.start {
+                sent.push(LetterRange::new(Span::new((info.topic, info.index), first..one.start), None));
+            }
+        }
+        Ok(sent)
     }
 
     /// Whether a queue is such a second one. If that is unknown, it passes for a user's.

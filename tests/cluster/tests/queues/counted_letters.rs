@@ -134,6 +134,23 @@ fn are_found_unasked_on_other_nodes_in_the_store_and_in_added_partitions() {
 }
 
 #[test]
+fn a_trim_that_moves_the_start_of_the_bookkeeping_settles_no_letter() {
+    let turn = Turn::take("letters-overtaken");
+    let cluster = with_queue(&turn, 2, "--dead-letter failed --lock 1h");
+    write_letters(&cluster, "q", "-p 0", 3);
+    // So version 0.6 notes that it has sent the first.
+    ok(&cluster, "queue create q.retried --topic failed");
+    ok(&cluster, "queue seek q.retried --topic failed --to 1");
+    reject_next(&cluster, "q", 2);
+    await_dead_waiting(&cluster, 4);
+    ok(&cluster, "topic trim failed --to 4 --yes");
+    assert_eq!(ok(&cluster, "queue jobs q --state dead -o json").json_lines().len(), 2);
+    await_warning(&cluster, "queue_dropped_jobs", "2 dead jobs can't be retried");
+    assert!(cluster.reasons("queue_lost_jobs").is_empty(), "the bookkeeping is in no alert");
+    cluster.finish();
+}
+
+#[test]
 fn a_users_queue_with_the_name_of_the_bookkeeping_is_left_alone() {
     let turn = Turn::take("letters-namesake");
     let cluster = with_queue(&turn, 0, "--dead-letter failed");
