@@ -243,11 +243,13 @@ impl Cursor {
         Unreadable(ErrorCode::InvalidBatch, text)
     }
 
-    /// Moves to this offset, past records that the leader has left out.
+    /// Moves to this offset, past gaps and the records that the leader has left out.
     fn skip_to(&mut self, options: &ReadOptions, offset: u64) {
         let before = self.unread.end - self.unread.start;
         self.pass(options, offset..offset);
-        self.scanned += before - (self.unread.end - self.unread.start);
+        if !options.selects_here && !options.selection.is_everything() {
+            self.scanned += before - (self.unread.end - self.unread.start);
+        }
     }
 
     fn pass(&mut self, options: &ReadOptions, done: Range<u64>) {
@@ -302,7 +304,6 @@ mod tests {
     use dlog_client::Filter;
     use dlog_core::filter::scan::Scan;
     use dlog_core::{BatchBuilder, Codec, Term, TimestampMs, batch};
-    use dlog_protocol::gaps;
     use proptest::prelude::*;
 
     fn batch_of(offsets: Range<u64>) -> Bytes {
@@ -321,14 +322,15 @@ mod tests {
             (newest_first, is_search, has_gaps, is_selected) in any::<(bool, bool, bool, bool)>(),
         ) {
             let selection = Selection::new(Filter::parse(is_search.then_some("value*=1")).expect("a filter"));
-            let options = ReadOptions { selection, shape: Shape::Value, newest_first, ..ReadOptions::default() };
+            let (selects_here, topic) = (!is_selected, String::new());
+            let options = ReadOptions { selection, selects_here, shape: Shape::Value, newest_first, topic };
             let mut batches = [0..7, 7..8, 8..9, 9..14, 14..17, 17..30, 30..40].map(batch_of).to_vec();
             let mut wanted: Vec<u64> = (start..start + length).collect();
-            for (at, gap) in [(2, 8..9), (4, 14..17)].into_iter().filter(|_| has_gaps) {
-                batches[at] = gaps::fillers(Offset(gap.start)..Offset(gap.end)).next().expect("one").0;
+            for (at, gap) in [(4, 14..17), (2, 8..9)].into_iter().filter(|_| has_gaps) {
+                batches.remove(at);
                 wanted.retain(|offset| !gap.contains(offset));
             }
-            let existing = if is_selected { length } else { wanted.len() as u64 };
+            let existing = if is_selected && is_search { length } else { wanted.len() as u64 };
             if is_selected {
                 let scan = Scan { selection: &options.selection, stop_at: None, bytes_max: MIB, decompressed_max: MIB };
                 batches = scan.run(&batches, Offset(0)).expect("intact").batches;

@@ -36,6 +36,19 @@ impl StoredBatches {
         self.batches.iter().map(|(batch, _)| batch.len()).sum()
     }
 
+    async fn read(mut stream: BatchStream, enough_bytes: usize, selection: &Selection) -> Result<StoredBatches, Error> {
+        stream.request.select(selection);
+        let (mut read, from, begun) = (StoredBatches::default(), stream.request.from, Instant::now());
+        while let Some(answer) = stream.ask().await? {
+            read.add(answer);
+            let is_late = !selection.filter.is_empty() && begun.elapsed() >= StoredBatches::SCAN_TIME;
+            if read.next.0 > from && (is_late || read.bytes() >= enough_bytes) {
+                break;
+            }
+        }
+        Ok(read)
+    }
+
     fn add(&mut self, CheckedBatches { batches, marks: answer }: CheckedBatches) {
         self.batches.extend(batches.into_iter().map(|(_, batch)| (batch, answer.filtered)));
         (self.next, self.log_start) = (Offset(answer.next_offset), Offset(answer.log_start));
@@ -92,7 +105,9 @@ impl Admin {
         enough_bytes: usize,
     ) -> Result<Vec<Bytes>, Error> {
         let from = Offset(offsets.start);
-        let read = self.read_stored_batches(name, partition, offsets, enough_bytes, &Selection::default()).await?;
+        let mut stream = self.stream_of(name, partition, offsets).await?;
+        stream.request.accepts_gaps = false;
+        let read = StoredBatches::read(stream, enough_bytes, &Selection::default()).await?;
         let mut batches = Vec::from_iter(read.batches.into_iter().map(|(batch, _)| batch));
         // The log start may have passed `from` during the read.
         let start = read.log_start.min(from);
@@ -111,15 +126,19 @@ impl Admin {
     /// The gaps of forced recoveries, if one can end in this range. This is for dlog's own gateway.
     #[doc(hidden)]
     pub async fn recovery_gaps(&self, name: &str, partition: u32, offsets: Range<u64>) -> Result<RecoveryGaps, Error> {
+        self.stream_of(name, partition, offsets).await?.find_gaps().await
+    }
+
+    async fn stream_of(&self, name: &str, partition: u32, offsets: Range<u64>) -> Result<BatchStream, Error> {
         let client = &self.client;
         let topic = client.topic(&topic_name(name)?, false, client.deadline()).await?;
         let mut stream = BatchStream::new(client, topic.name.clone(), topic.id, partition, client.timeout());
         stream.seek(offsets.start, Some(offsets.end));
-        stream.find_gaps().await
+        Ok(stream)
     }
 
     /// As [`Admin::read_batches`], but the first batch is not cut at the log start, and the node
-    /// is asked to apply `selection`. If it does, gaps have no control batches. This is for dlog's own
+    /// is asked to apply `selection`. Gaps have no control batches. This is for dlog's own
     /// gateway, which skips records itself and limits how many batches are decompressed at once.
     #[doc(hidden)]
     pub async fn read_stored_batches(
@@ -130,20 +149,6 @@ impl Admin {
         enough_bytes: usize,
         selection: &Selection,
     ) -> Result<StoredBatches, Error> {
-        let (client, deadline) = (&self.client, self.client.deadline());
-        let topic = client.topic(&topic_name(name)?, false, deadline).await?;
-        let mut stream = BatchStream::new(client, topic.name.clone(), topic.id, partition, client.timeout());
-        stream.seek(offsets.start, Some(offsets.end));
-        stream.request.accepts_gaps = false;
-        stream.request.select(selection);
-        let (mut read, begun) = (StoredBatches::default(), Instant::now());
-        while let Some(answer) = stream.ask().await? {
-            read.add(answer);
-            let is_late = !selection.filter.is_empty() && begun.elapsed() >= StoredBatches::SCAN_TIME;
-            if read.next.0 > offsets.start && (is_late || read.bytes() >= enough_bytes) {
-                break;
-            }
-        }
-        Ok(read)
+        StoredBatches::read(self.stream_of(name, partition, offsets).await?, enough_bytes, selection).await
     }
 }

@@ -109,7 +109,11 @@ fn each_reader_knows_the_gap() {
         assert_eq!(stream.header("dlog-warning").is_some_and(|text| text.contains(LOST)), from == 4);
         assert!(body.contains("after") && body.contains(LOST) == (accept == "text/event-stream"), "{body}");
     }
-    assert_eq!(http.ask("GET /v1/topics/emptied/records", "", "").json(200)["records"][0]["value"], "after");
+    // A partition without a survivor has a gap that is too long to walk.
+    for query in ["", "?newest=5"] {
+        let page = http.ask(&format!("GET /v1/topics/emptied/records{query}"), "", "").json(200);
+        assert_eq!((&page["records"][0]["value"], &page["left"]), (&json!("after"), &Value::Null), "{page}");
+    }
     let topics = http.ask("GET /v1/topics?prefix=plain", "", "").json(200);
     assert_eq!(topics[0]["records"], 3, "{topics}");
 
