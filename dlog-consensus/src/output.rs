@@ -145,6 +145,9 @@ pub struct ReplicaProgress {
     pub is_stopped: bool,
     /// The offset after the last committed entry known here.
     pub high_watermark: Offset,
+    /// Whether it leads, but acknowledged records may follow its high watermark. That lasts until the
+    /// first entry of its term is committed.
+    pub is_end_unknown: bool,
     /// Raft's commit index. It may be beyond what is durable here.
     pub commit: LogIndex,
     /// Whatever reads the segments stops at this offset: records below it are committed and in

@@ -440,6 +440,9 @@ impl Replica {
         if now == before {
             return;
         }
+        // The role is reported with the offsets from before the election.
+        let is_end_unknown = role == Role::Leader && before.high_watermark < before.log_end;
+        let now = ReplicaProgress { is_end_unknown, ..now };
         self.progress = now;
         if (now.term, now.role == Role::Leader) != (before.term, before.role == Role::Leader) {
             if before.role == Role::Leader {

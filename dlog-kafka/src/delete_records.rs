@@ -61,7 +61,9 @@ async fn begin(
         ALL => None,
         offset => Some(Offset(u64::try_from(offset).map_err(|_| ResponseError::OffsetOutOfRange.code())?)),
     };
-    let (mut watch, end) = (replica.watch(), to.unwrap_or(replica.progress().high_watermark));
+    // Clients know this error from elections.
+    let progress = replica.leader_progress(deadline).await.map_err(|_| ResponseError::NotLeaderOrFollower.code())?;
+    let (mut watch, end) = (replica.watch(), to.unwrap_or(progress.high_watermark));
     let ended = watch.wait_for(|progress| progress.open_from.is_none_or(|first| first >= end));
     // After the deadline, the trim stops at the open transaction, or is refused.
     drop(tokio::time::timeout_at(deadline, ended).await);

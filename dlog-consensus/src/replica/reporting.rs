@@ -8,7 +8,7 @@ use crate::status::{PeerStatus, Status};
 use bytes::Bytes;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::mutants::{self, Mutant};
-use dlog_core::{LogId, LogIndex, ReplicaId};
+use dlog_core::{LogId, LogIndex, Offset, ReplicaId};
 use std::time::Duration;
 
 impl Replica {
@@ -51,8 +51,16 @@ impl Replica {
         };
         let (log_end, log_start) = (view.last().next_offset, self.log_start);
         let (open_from, has_transactions) = (self.open_from(), self.has_transactions());
-        let progress = ReplicaProgress { high_watermark, commit, read_bound, log_end, log_start, ..self.progress };
+        let is_end_unknown = self.is_end_unknown(high_watermark);
+        let progress =
+            ReplicaProgress { high_watermark, is_end_unknown, commit, read_bound, log_end, log_start, ..self.progress };
         ReplicaProgress { open_from, has_transactions, durable_bound, durable_bytes: self.durable_bytes, ..progress }
+    }
+
+    /// Whether this is a leader whose log may have acknowledged records after this point.
+    fn is_end_unknown(&self, high_watermark: Offset) -> bool {
+        let has_more = high_watermark < self.driver.storage().view.last().next_offset;
+        has_more && self.driver.is_leader() && !self.driver.raft().commit_to_current_term()
     }
 
     pub(super) fn note_progress(&mut self, out: &mut Vec<Output>) {

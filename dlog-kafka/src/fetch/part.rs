@@ -225,10 +225,24 @@ impl Part {
         !self.is_settled() && is_behind
     }
 
+    /// A client at a new leader's high watermark would take that for the partition's end. Returns
+    /// whether it may be answered.
+    async fn until_end_is_known(&mut self, deadline: Instant) -> bool {
+        let Some((PartitionReader { replica, .. }, _)) = &self.reader else { return true };
+        let progress = replica.progress();
+        if !progress.is_end_unknown || self.from() != Some(progress.high_watermark) {
+            return true;
+        }
+        replica.leader_progress(deadline.min(Instant::now() + END_TIMEOUT)).await.is_ok()
+    }
+
     /// Updates the partition's high watermark, and checks that the client may read at its offset.
     pub async fn refresh(&mut self, broker: &Broker, replicas: Replicas<'_>, deadline: Instant) {
         if self.is_settled() {
             return;
+        }
+        if !self.until_end_is_known(deadline).await {
+            return self.refuse(ResponseError::NotLeaderOrFollower);
         }
         let Some((reader, watch)) = &mut self.reader else { return };
         let (replica, progress) = (reader.replica.clone(), *watch.borrow_and_update());

@@ -96,6 +96,7 @@ mod tests {
             open_from: None,
             has_transactions: false,
             high_watermark: Offset::ZERO,
+            is_end_unknown: false,
             commit: LogIndex::ZERO,
             read_bound: Offset::ZERO,
             durable_bound: Offset::ZERO,

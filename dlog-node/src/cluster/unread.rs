@@ -11,15 +11,15 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-/// The longest wait for the object store. The node that asks gives up after [`REPORT_TIMEOUT`].
-const STORE_WAIT: Duration = Duration::from_millis(300);
+/// The longest wait for the object store or a new leader. The node that asks gives up after [`REPORT_TIMEOUT`].
+const WAIT_MAX: Duration = Duration::from_millis(300);
 
 /// A log, and the next offset to read.
 pub type Place = (LogId, Offset);
 
-/// Reports the unread records after each place whose log this node leads.
+/// Reports the unread records after each place whose log this node leads, if it knows that log's end.
 pub async fn here(context: &NodeContext, places: Vec<LogPlace>) -> Vec<UnreadRecords> {
-    let deadline = Instant::now() + STORE_WAIT;
+    let deadline = Instant::now() + WAIT_MAX;
     let start = |place: LogPlace| {
         let reader = PartitionReader::committed(&context.leading_replica(LogId(place.log)).ok()?.0);
         let passed = reader.pass_hidden_tiered(Offset(place.offset).max(reader.replica.log_start()), deadline);
@@ -28,7 +28,9 @@ pub async fn here(context: &NodeContext, places: Vec<LogPlace>) -> Vec<UnreadRec
     let started: Vec<_> = places.into_iter().filter_map(start).collect();
     let mut led = Vec::new();
     for (reader, place, passed) in started {
-        led.push((reader, place, passed.await));
+        if reader.replica.leader_progress(deadline).await.is_ok() {
+            led.push((reader, place, passed.await));
+        }
     }
     let context = context.clone();
     let read =

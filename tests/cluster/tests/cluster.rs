@@ -46,6 +46,7 @@ mod misuse_start;
 mod misuse_wire;
 mod more_partitions;
 mod neighbours;
+mod new_leader;
 mod new_topic;
 mod old_directories;
 mod places;

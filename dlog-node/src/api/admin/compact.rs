@@ -34,11 +34,13 @@ pub async fn compact_partition(
     let topic = lookup::topic_for(caller, Operation::Delete, &catalogue, &wanted)?;
     check(catalogue.level(), topic)?;
     let partition = lookup::partition(&catalogue, topic, PartitionIndex(request.partition))?;
+    let (replica, _) = context.leading_replica(partition.log)?;
+    let deadline = Instant::now() + COMMAND_TIMEOUT;
     // The term is read before the request, so a caller notices every change that can lose it.
-    let (replica, progress) = context.leading_replica(partition.log)?;
+    let progress = replica.leader_progress(deadline).await?;
     if !request.dry_run {
         // A pass is planned from the segments, and an ack doesn't wait for them.
-        replica.in_segments(progress.high_watermark, Instant::now() + COMMAND_TIMEOUT).await?;
+        replica.in_segments(progress.high_watermark, deadline).await?;
         context.replicas.request_compaction(&replica);
         let what = format!("compact {}/{} to offset {}", topic.name, partition.index, progress.high_watermark);
         audit::Line::begin(caller, what).answered(true);

@@ -41,6 +41,7 @@ pub async fn trim_partition(
         let partition = lookup::partition(&catalogue, topic, PartitionIndex(request.partition))?;
         context.leading_replica(partition.log)?
     };
+    replica.leader_progress(Instant::now() + TIMEOUT).await?;
     let log_start = begin(context, caller, &replica, request.to.map(Offset))?.log_start().await?;
     Ok(TrimPartitionResponse { log_start: log_start.0 })
 }
@@ -54,7 +55,7 @@ pub struct Trimming {
 }
 
 /// Asks a leader to delete the records below `to`, without waiting for the result. Without `to`, it
-/// deletes all records below the last stable offset.
+/// deletes all records below the last stable offset. Wait for [`ReplicaHandle::leader_progress`] first.
 ///
 /// # Errors
 /// `unsafe_refused` for a table.

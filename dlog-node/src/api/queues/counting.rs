@@ -96,7 +96,7 @@ impl QueueApi {
         let topic = lookup::topic(&catalogue, &TopicRef::Id(topic))?;
         let log = lookup::partition(&catalogue, topic, index)?.log;
         let reader = PartitionReader::new(&self.context().leading_replica(log)?.0, Isolation::Uncommitted);
-        let end = reader.replica.progress().high_watermark;
+        let end = reader.replica.leader_progress(Instant::now() + TURN).await?.high_watermark;
         let (offsets, read) = (Offset(span.first)..end.min(Offset(span.end)), Span { end: span.first, ..*span });
         let mut found = LettersFound { read, topic: topic.name.to_string(), ..LettersFound::default() };
         if offsets.is_empty() {

@@ -26,6 +26,8 @@ const READ_WITHIN: Duration = Duration::from_secs(2);
 const ASK_EVERY: Duration = Duration::from_millis(100);
 /// How long a take goes on if all that it locks turns out to be no job.
 const SEARCH_FOR: Duration = Duration::from_secs(3);
+/// How long a take waits for acknowledged records that can't be read yet. Other nodes may have jobs.
+const READABLE_WITHIN: Duration = Duration::from_millis(100);
 
 /// A partition that this node leads.
 #[derive(Clone)]
@@ -81,6 +83,22 @@ impl Source {
         }
     }
 
+    /// Whether its offer may lack acknowledged records: the leader is new, or its followers have synced first.
+    fn is_behind(&self) -> bool {
+        let progress = self.replica.progress();
+        progress.is_end_unknown || progress.durable_bound < progress.high_watermark
+    }
+
+    /// Waits until it can offer all records that are acknowledged now.
+    async fn catch_up(&self, deadline: Instant) -> Result<(), ErrorDetail> {
+        let end = self.replica.leader_progress(deadline).await?.high_watermark;
+        self.replica.readable(end, deadline).await
+    }
+
+    fn unreadable(&self, error: ErrorDetail) -> ErrorDetail {
+        ErrorDetail { message: format!("{}/{} can't be read: {}", self.name, self.partition.1, error.message), ..error }
+    }
+
     /// Completes when it can offer more.
     async fn grows(&self, offered: Offer) {
         let mut progress = self.replica.watch();
@@ -89,6 +107,13 @@ impl Source {
         if grown.await.is_err() {
             std::future::pending().await
         }
+    }
+}
+
+impl Taken {
+    /// Replaces it with the result of a later search, which has settled nothing.
+    fn followed_by(self, later: Taken) -> Taken {
+        Taken { answer: Exchanged { refused: self.answer.refused, ..later.answer }, ..later }
     }
 }
 
@@ -112,11 +137,14 @@ impl QueueApi {
     }
 
     async fn run<T>(&self, take: &Take, reply: &mut oneshot::Sender<T>) -> Result<Taken, ErrorDetail> {
+        if take.wait.is_zero() {
+            return self.search_acknowledged(take).await;
+        }
         let deadline = Instant::now() + take.wait;
         let mut offered = Vec::from_iter(take.sources.iter().map(Source::offer));
         let mut taken = self.search(take, take.settlements.clone()).await?;
         let is_over = |taken: &Taken| !taken.jobs.is_empty() || take.count == 0 && taken.answer.has_jobs;
-        if is_over(&taken) || take.wait.is_zero() {
+        if is_over(&taken) {
             return Ok(taken);
         }
         let line = self.lines.line(&take.queue, take.sources.iter().map(|source| source.replica.log).collect());
@@ -142,13 +170,31 @@ impl QueueApi {
             }
             offered = take.sources.iter().map(Source::offer).collect();
             match self.search(take, Vec::new()).await {
-                Ok(later) => {
-                    taken = Taken { answer: Exchanged { refused: taken.answer.refused, ..later.answer }, ..later }
-                }
+                Ok(later) => taken = taken.followed_by(later),
                 Err(error) => return Ok(Taken { error: Some(error), ..taken }),
             }
         }
         Ok(taken)
+    }
+
+    /// Returns neither a job nor an error only if no record that was acknowledged before is ready.
+    async fn search_acknowledged(&self, take: &Take) -> Result<Taken, ErrorDetail> {
+        let behind = Vec::from_iter(take.sources.iter().filter(|source| source.is_behind()));
+        let taken = self.search(take, take.settlements.clone()).await?;
+        if behind.is_empty() || take.count == 0 || !taken.jobs.is_empty() || taken.error.is_some() {
+            return Ok(taken);
+        }
+        let deadline = Instant::now() + READABLE_WITHIN;
+        let mut failure = None;
+        for source in behind {
+            if let Err(error) = source.catch_up(deadline).await {
+                failure = Some(source.unreadable(error));
+            }
+        }
+        Ok(match self.search(take, Vec::new()).await {
+            Ok(later) => taken.followed_by(Taken { error: later.error.or(failure), ..later }),
+            Err(error) => Taken { error: Some(error), ..taken },
+        })
     }
 
     /// Takes until it has a job, or the coordinator has none.
@@ -163,8 +209,8 @@ impl QueueApi {
             };
             match later {
                 Ok(later) => {
-                    let answer = Exchanged { refused: taken.answer.refused, ..later.answer };
-                    taken = Taken { answer, error: later.error.or(taken.error), ..later };
+                    let error = later.error.clone().or(taken.error.take());
+                    taken = Taken { error, ..taken.followed_by(later) };
                 }
                 Err(error) => return Ok(Taken { error: taken.error.or(Some(error)), ..taken }),
             }
@@ -199,8 +245,7 @@ impl QueueApi {
                 let read = timeout(READ_WITHIN, self.read(take, source, &mut lock, &mut taken, &mut reports)).await;
                 let read = read.unwrap_or_else(|_| Err(too_slow()));
                 has_room = read != Ok(false);
-                if let Err(mut error) = read {
-                    error.message = format!("{}/{} can't be read: {}", source.name, lock.span.index, error.message);
+                if let Err(error) = read.map_err(|error| source.unreadable(error)) {
                     self.lines.pass_over(&take.queue, source.replica.log, error.clone());
                     taken.error = Some(error);
                 }

@@ -1,9 +1,9 @@
 //! Where a replica's log and its terms end, and how far it is readable.
 
 use super::{ReplicaHandle, ReplicaProgress};
-use crate::base::errors::shutting_down;
+use crate::base::errors::{not_leader, shutting_down};
 use crate::shard::inbox::{ReplyResult, ShardMessage};
-use dlog_consensus::Reply;
+use dlog_consensus::{Reply, Role};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{Offset, Term};
 use dlog_storage::LogReader;
@@ -92,6 +92,24 @@ impl ReplicaHandle {
                 }
                 answer => return answer,
             }
+        }
+    }
+
+    /// A leader's progress, once its high watermark includes what earlier leaders have acknowledged.
+    /// Unlike [`Self::read_index`], it sends no message, so a deposed leader may still answer.
+    ///
+    /// # Errors
+    /// `not_leader` or `no_leader`; `not_yet_available` at the deadline.
+    pub async fn leader_progress(&self, deadline: Instant) -> Result<ReplicaProgress, ErrorDetail> {
+        let mut watch = self.watch();
+        let Ok(Ok(progress)) = tokio::time::timeout_at(deadline, watch.wait_for(|now| !now.is_end_unknown)).await
+        else {
+            let text = "the new leader does not know the end of the log yet; ask again in a moment";
+            return Err(ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Replication, text));
+        };
+        match progress.role {
+            Role::Leader => Ok(*progress),
+            _ => Err(not_leader(self.replica.node(), &progress)),
         }
     }
 

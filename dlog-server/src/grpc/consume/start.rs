@@ -51,7 +51,8 @@ impl Consumer {
             if let Some(end) = confirmed.filter(|end| self.input.from > (*end).max(progress.high_watermark)) {
                 return Err(out_of_range(self.input.from, log_start, end));
             }
-            if self.input.from > progress.high_watermark && progress.role == Role::Leader && end.is_none() {
+            let can_confirm = progress.role == Role::Leader && !progress.is_end_unknown;
+            if self.input.from > progress.high_watermark && can_confirm && end.is_none() {
                 // After an error this replica no longer leads, or can't confirm it. It then waits
                 // like any other replica.
                 end = self.reader.replica.read_index(deadline).await.ok();

@@ -181,3 +181,24 @@ fn no_read_is_stale_across_changes_of_leader() {
         assert!(done > 50 && acked > Offset(20), "seed {seed}: {done} reads, {acked} acked");
     }
 }
+
+#[test]
+fn a_new_leader_says_so_while_its_high_watermark_lacks_acked_records() {
+    let (mut cluster, old) = three(6, ReplicaOptions::default());
+    let commit = cluster.machine(old).progress().commit;
+    let request = cluster.propose(old, batch(None, 1, 2), Acks::Quorum);
+    for _ in 0..5 {
+        cluster.round_losing(|message| message.commit > commit);
+    }
+    cluster.take_answer(request).expect("answered").expect("acked");
+    cluster.crash(old);
+    let elected = (0..200).find_map(|_| {
+        cluster.round_losing(|message| message.kind == MessageKind::Append || message.commit > commit);
+        others(old).into_iter().find(|other| cluster.machine(*other).is_leader())
+    });
+    let new = elected.expect("another one leads");
+    let progress = cluster.machine(new).progress();
+    assert_eq!((progress.high_watermark, progress.is_end_unknown), (Offset::ZERO, true));
+    cluster.run_until("it knows the end", |cluster| !cluster.machine(new).progress().is_end_unknown);
+    assert_eq!(cluster.machine(new).progress().high_watermark, Offset(2));
+}
