@@ -68,8 +68,8 @@ impl Change<'_> {
         }
         // This comes before any change, so that the letters of jobs that die again are left alone.
         let mut partitions = Partitions::default();
-        let jobs = known.ranges().filter(|_| !self.discards);
-        partitions.ask(self.client, jobs.chain(&known.counted).chain(&known.unread).collect()).await;
+        let to_retry = known.ranges().chain(&known.counted).filter(|_| !self.discards);
+        partitions.ask(self.client, to_retry.chain(&known.unread).collect()).await;
         let mut gone = Vec::new();
         if self.discards {
             self.discard(&mut known, report).await?;

@@ -74,7 +74,7 @@ impl<'a> Pass<'a> {
             self.report.problems.push("single letters need `dlog cluster finish-upgrade`".to_owned());
             return Ok(());
         }
-        if !ranges.is_empty() {
+        if !ranges.is_empty() && !self.change.discards && self.subscribed.is_empty() {
             self.subscribed = self.change.client.admin().queue_definition(self.change.queue).await?.topics;
         }
         let expected =
