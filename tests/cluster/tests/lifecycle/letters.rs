@@ -3,6 +3,7 @@
 use super::life::Life;
 use dlog_cluster_tests::{Cluster, Verb, wait};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 
 /// The names of the queue's two topics begin with this.
 pub const TOPIC: &str = "mails";
@@ -13,8 +14,10 @@ pub const QUEUE: &str = "app.mail";
 /// Between two actions, each job that was ever produced is dead.
 #[derive(Clone, Copy, Default)]
 pub struct Dead {
+    produced: usize,
+    /// With the second letters that count as jobs. An election can make a node write one.
     pub count: usize,
-    /// Those that died before the upgrade. They go back from their letters.
+    /// Those that died before the upgrade, and second letters. They go back from their letters.
     unremembered: usize,
 }
 
@@ -22,9 +25,23 @@ fn describe(dlog: impl Fn(&str) -> Verb) -> Value {
     dlog(&format!("queue describe {QUEUE} -o json --timeout 60s")).ok().json()
 }
 
+fn listed(dlog: impl Fn(&str) -> Verb) -> usize {
+    dlog(&format!("queue jobs {QUEUE} --state dead -o json --timeout 60s")).ok().json_lines().len()
+}
+
+/// Returns the number of letters that were written beyond one for each job.
+fn reject(life: &Life, jobs: &[Value]) -> usize {
+    let letters = || life.user(&format!("consume {LETTER_TOPIC} --timeout 60s")).ok().text().lines().count();
+    let before = letters();
+    let receipts = jobs.iter().filter_map(|job| job["receipt"].as_str());
+    life.user(&format!("queue reject {QUEUE} --timeout 60s")).args(receipts).ok();
+    wait::until("no job is dying", wait::LONG, || (describe(|line| life.user(line))["dying"] == 0).then_some(()));
+    letters().checked_sub(before + jobs.len()).expect("each job has a letter")
+}
+
 /// Retries the dead jobs, and lets them die again with a new one.
 pub fn fail(life: &mut Life) {
-    let Dead { count, unremembered } = life.dead;
+    let Dead { produced, count, unremembered } = life.dead;
     if count == 0 {
         life.step(format!("topic create {TOPIC} {LETTER_TOPIC} --partitions 1 --replicas 3"));
         life.step(format!(
@@ -37,19 +54,19 @@ pub fn fail(life: &mut Life) {
         let report = life.user(&format!("queue retry {QUEUE} --dead -o json --timeout 60s")).ok().json();
         assert_eq!(json!([report["in_place"], report["from_letters"]]), json!([count - unremembered, unremembered]));
     }
-    life.user(&format!("produce {TOPIC} --timeout 60s")).stdin(format!("{count}\n")).ok();
+    life.user(&format!("produce {TOPIC} --timeout 60s")).stdin(format!("{produced}\n")).ok();
     let jobs = life.user(&format!("queue take {QUEUE} -n 1000 --max-wait 20s --timeout 60s")).ok().json_lines();
-    let mut values = Vec::from_iter(jobs.iter().filter_map(|job| job["value"].as_str()?.parse::<usize>().ok()));
-    values.sort_unstable();
-    assert_eq!(values, Vec::from_iter(if remembers { 0 } else { count }..=count));
-    let receipts = jobs.iter().filter_map(|job| job["receipt"].as_str());
-    life.user(&format!("queue reject {QUEUE} --timeout 60s")).args(receipts).ok();
-    wait::until("no job is dying", wait::LONG, || (describe(|line| life.user(line))["dying"] == 0).then_some(()));
-    life.dead = Dead { count: count + 1, unremembered: if remembers { 0 } else { count + 1 } };
+    let values = BTreeSet::from_iter(jobs.iter().filter_map(|job| job["value"].as_str()?.parse::<usize>().ok()));
+    assert_eq!(values, BTreeSet::from_iter(if remembers { 0 } else { produced }..=produced));
+    assert_eq!(jobs.len(), if remembers { count + 1 } else { 1 });
+    let (least, repeated) = (count + 1, reject(life, &jobs));
+    let count = if remembers { listed(|line| life.user(line)) } else { least + repeated };
+    assert!((least..=least + repeated).contains(&count), "{count} are dead, of {least} jobs and {repeated} repeats");
+    life.dead = Dead { produced: produced + 1, count, unremembered: if remembers { count - least } else { count } };
 }
 
 fn assert_dead(dlog: impl Fn(&str) -> Verb, count: usize) {
-    assert_eq!(dlog(&format!("queue jobs {QUEUE} --state dead -o json --timeout 60s")).ok().json_lines().len(), count);
+    assert_eq!(listed(&dlog), count);
     wait::until_ok(&format!("{QUEUE} counts {count} dead jobs"), wait::LONG, || {
         let found = describe(&dlog);
         if found["dead_waiting"] == count && found["ready"] == 0 { Ok(()) } else { Err(found.to_string()) }
