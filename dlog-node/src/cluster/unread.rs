@@ -11,7 +11,8 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-/// The longest wait for the object store or a new leader. The node that asks gives up after [`REPORT_TIMEOUT`].
+/// The longest wait for the object store or a new leader.
+/// It is shorter than [`REPORT_TIMEOUT`], after which the asking node gives up.
 const WAIT_MAX: Duration = Duration::from_millis(300);
 
 /// A log, and the next offset to read.

@@ -1,5 +1,5 @@
 //! Until its first entry is committed, a leader's high watermark may be below acknowledged records.
-//! No answer takes it for the end of the log.
+//! These requests must not take it for the end of the log.
 
 use dlog_cluster_tests::kafka::{Kafka, text};
 use dlog_cluster_tests::trace::Tracer;

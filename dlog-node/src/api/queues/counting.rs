@@ -4,7 +4,7 @@
 //! dead-letter topic read each offset once, and the queue stores where its letters are.
 
 use super::dead_letters::{late, push_offset};
-use super::{QueueApi, decode, encode, in_time};
+use super::{CALL_TIMEOUT, QueueApi, decode, encode, in_time};
 use crate::api::groups::{forwarded, refusal, unexpected};
 use crate::api::lookup;
 use crate::base::errors::invalid_argument;
@@ -96,7 +96,7 @@ impl QueueApi {
         let topic = lookup::topic(&catalogue, &TopicRef::Id(topic))?;
         let log = lookup::partition(&catalogue, topic, index)?.log;
         let reader = PartitionReader::new(&self.context().leading_replica(log)?.0, Isolation::Uncommitted);
-        let end = reader.replica.leader_progress(Instant::now() + TURN).await?.high_watermark;
+        let end = reader.replica.leader_progress(Instant::now() + CALL_TIMEOUT).await?.high_watermark;
         let (offsets, read) = (Offset(span.first)..end.min(Offset(span.end)), Span { end: span.first, ..*span });
         let mut found = LettersFound { read, topic: topic.name.to_string(), ..LettersFound::default() };
         if offsets.is_empty() {

@@ -35,15 +35,21 @@ impl QueueApi {
 
     /// The letters before the starts. Retention moves a start too, and what it has deleted was never sent.
     async fn sent_letters(&self, partitions: &[QueuePartition]) -> Result<Vec<LetterRange>, ErrorDetail> {
-        let (catalogue, mut sent) = (self.context().catalogue(), Vec::new());
+        let catalogue = self.context().catalogue();
+        let mut existing = Vec::new();
         for one in partitions {
             let Some(topic) = catalogue.topic_by_name(&one.topic) else { continue };
             let info = lookup::partition(&catalogue, topic, PartitionIndex(one.partition))?;
-            let mut first = 0;
-            if one.jobs.is_some_and(|jobs| jobs.lost > 0) {
-                let found = unread::find(self.context(), [(info.log, Offset(one.start))].into()).await.pop_first();
-                first = found.ok_or_else(|| no_leader(topic, info.index))?.1.log_start;
-            }
+            let has_lost = one.jobs.is_some_and(|jobs| jobs.lost > 0);
+            existing.push((one, topic, info, has_lost.then_some((info.log, Offset(one.start)))));
+        }
+        let found = unread::find(self.context(), existing.iter().filter_map(|(.., place)| *place).collect()).await;
+        let mut sent = Vec::new();
+        for (one, topic, info, place) in existing {
+            let first = match place {
+                Some(place) => found.get(&place).ok_or_else(|| no_leader(topic, info.index))?.log_start,
+                None => 0,
+            };
             if first < one.start {
                 sent.push(LetterRange::new(Span::new((info.topic, info.index), first..one.start), None));
             }

@@ -83,7 +83,8 @@ impl Source {
         }
     }
 
-    /// Whether its offer may lack acknowledged records: the leader is new, or its followers have synced first.
+    /// Whether its offer may lack acknowledged records. That happens if the leader is new, or if
+    /// its followers have synced the records before it.
     fn is_behind(&self) -> bool {
         let progress = self.replica.progress();
         progress.is_end_unknown || progress.durable_bound < progress.high_watermark
@@ -177,7 +178,8 @@ impl QueueApi {
         Ok(taken)
     }
 
-    /// Returns neither a job nor an error only if no record that was acknowledged before is ready.
+    /// Searches all records that were acknowledged before the call. If it finds no job and could
+    /// not read them all, the result has an error.
     async fn search_acknowledged(&self, take: &Take) -> Result<Taken, ErrorDetail> {
         let behind = Vec::from_iter(take.sources.iter().filter(|source| source.is_behind()));
         let taken = self.search(take, take.settlements.clone()).await?;
