@@ -16,6 +16,7 @@
 //! | 6 | those of the list below; version 0.5.0 |
 //! | 7 | those of the list below; version 0.6.0 |
 //! | 8 | those of the list below; version 0.7.0 |
+//! | 9 | those of the list below; version 0.8.0 |
 //!
 //! Level 3 allows:
 //! - several listeners: [`RegisterNode::further_client_addresses`](crate::RegisterNode)
@@ -64,6 +65,11 @@
 //! - the ends of long locks, in the states of coordinators
 //! - what topics have inherited, and the setting `mirror.protected`
 //! - the gaps of forced recoveries: [`PartitionInfo::gaps`](crate::catalogue::PartitionInfo)
+//! - dead letters and the reasons of dead jobs, in the states of coordinators
+//! - configs, modes and deletions in the schema registry's topic
+//!
+//! Level 9 allows:
+//! - a note on every topic that a restore creates: [`CopyInfo`](crate::catalogue::CopyInfo)
 
 use crate::command::CommandBody;
 use crate::settings::level_of;
@@ -71,9 +77,9 @@ use crate::settings::level_of;
 /// The level that this version supports. A new kind of command, a new field of a command or a new
 /// key of the state store needs the next level and a row in the table above. Each release has its
 /// own level, which shows whether the upgrade to it was finished.
-pub const LEVEL: u32 = 8;
+pub const LEVEL: u32 = 9;
 /// The level that the release before supports.
-pub const LEVEL_BEFORE: u32 = 7;
+pub const LEVEL_BEFORE: u32 = 8;
 /// The level from which a cluster can be closed, and has an audit.
 pub const LEVEL_OF_ACCESS: u32 = 3;
 /// The level from which logs are compacted.

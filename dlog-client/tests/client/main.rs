@@ -14,4 +14,5 @@ mod released_0_3;
 mod released_0_4;
 mod released_0_5;
 mod released_0_6;
+mod released_0_7;
 mod retries;

@@ -193,7 +193,7 @@ fn every_command_that_an_error_names_is_there() {
     assert!(named > 10, "{named}");
 }
 
-/// Each command of version 0.6.0, with its flags: scripts use them.
+/// Each command of version 0.7.0, with its flags: scripts use them.
 const RELEASED: &str = include_str!("released.txt");
 
 /// The lines of [`RELEASED`] for the commands below this one.

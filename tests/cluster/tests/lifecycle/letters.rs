@@ -17,7 +17,7 @@ pub struct Dead {
     produced: usize,
     /// With the second letters that count as jobs. An election can make a node write one.
     pub count: usize,
-    /// Those that died before the upgrade, and second letters. They go back from their letters.
+    /// The second letters. They go back from their letters.
     unremembered: usize,
 }
 
@@ -49,20 +49,17 @@ pub fn fail(life: &mut Life) {
         ));
         [TOPIC, LETTER_TOPIC].into_iter().for_each(|topic| life.cluster().wait_in_sync(topic));
     }
-    let remembers = !describe(|line| life.user(line))["dead_waiting"].is_null();
-    if remembers {
-        let report = life.user(&format!("queue retry {QUEUE} --dead -o json --timeout 60s")).ok().json();
-        assert_eq!(json!([report["in_place"], report["from_letters"]]), json!([count - unremembered, unremembered]));
-    }
+    let report = life.user(&format!("queue retry {QUEUE} --dead -o json --timeout 60s")).ok().json();
+    assert_eq!(json!([report["in_place"], report["from_letters"]]), json!([count - unremembered, unremembered]));
     life.user(&format!("produce {TOPIC} --timeout 60s")).stdin(format!("{produced}\n")).ok();
     let jobs = life.user(&format!("queue take {QUEUE} -n 1000 --max-wait 20s --timeout 60s")).ok().json_lines();
     let values = BTreeSet::from_iter(jobs.iter().filter_map(|job| job["value"].as_str()?.parse::<usize>().ok()));
-    assert_eq!(values, BTreeSet::from_iter(if remembers { 0 } else { produced }..=produced));
-    assert_eq!(jobs.len(), if remembers { count + 1 } else { 1 });
+    assert_eq!(values, BTreeSet::from_iter(0..=produced));
+    assert_eq!(jobs.len(), count + 1);
     let (least, repeated) = (count + 1, reject(life, &jobs));
-    let count = if remembers { listed(|line| life.user(line)) } else { least + repeated };
+    let count = listed(|line| life.user(line));
     assert!((least..=least + repeated).contains(&count), "{count} are dead, of {least} jobs and {repeated} repeats");
-    life.dead = Dead { produced: produced + 1, count, unremembered: if remembers { count - least } else { count } };
+    life.dead = Dead { produced: produced + 1, count, unremembered: count - least };
 }
 
 fn assert_dead(dlog: impl Fn(&str) -> Verb, count: usize) {

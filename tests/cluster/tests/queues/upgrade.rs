@@ -1,4 +1,4 @@
-//! The steps of the test of upgrades for dead letters. Version 0.6 notes its retries in a second queue.
+//! The steps of the tests of upgrades for dead letters. Version 0.6 notes its retries in a second queue.
 
 use super::{ok, produce, receipts};
 use dlog_cluster_tests::{Cluster, Ran, Verb, wait};
@@ -21,11 +21,33 @@ fn reject(cluster: &Cluster, binary: &Path) {
     wait::until("it has its letter", wait::LONG, || is_copied().then_some(()));
 }
 
-/// Afterwards the jobs 0 and 1 were sent back as 3 and 4, and job 2 waits.
+fn create(cluster: &Cluster, binary: &Path, jobs: u64) {
+    run(cluster, binary, "topic create mails mails-failed --partitions 1");
+    run(cluster, binary, "queue create mail --topic mails --dead-letter mails-failed --lock 1h");
+    produce(cluster, "mails --timeout 60s", 0..jobs);
+}
+
+/// Each version's command lets one of two jobs die.
+pub fn let_jobs_die(cluster: &Cluster, old: &Path, new: &Path) {
+    create(cluster, old, 2);
+    reject(cluster, old);
+    reject(cluster, new);
+}
+
+/// Retries the jobs of [`let_jobs_die`] in place, and lets them die again. An election can make a node
+/// write a second letter, which is sent back as a further job.
+pub fn retry_and_reject(cluster: &Cluster, binary: &Path) {
+    let report = run(cluster, binary, "queue retry mail --dead -o json").json();
+    assert!(report["in_place"].as_u64() >= Some(2), "{report}");
+    reject(cluster, binary);
+    reject(cluster, binary);
+    let dead = dead(cluster, binary);
+    assert!(dead.contains(&0) && dead.contains(&1), "{dead:?}");
+}
+
+/// With version 0.6. Afterwards the jobs 0 and 1 were sent back as 3 and 4, and job 2 waits.
 pub fn before(cluster: &Cluster, old: &Path, new: &Path) {
-    run(cluster, old, "topic create mails mails-failed --partitions 1");
-    run(cluster, old, "queue create mail --topic mails --dead-letter mails-failed --lock 1h");
-    produce(cluster, "mails --timeout 60s", 0..3);
+    create(cluster, old, 3);
     for binary in [old, new] {
         reject(cluster, binary);
         run(cluster, binary, "queue retry mail --dead").expect_says(&["retried 1"]);

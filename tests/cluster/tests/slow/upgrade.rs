@@ -201,7 +201,7 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
     replace_each(&mut cluster, &new, &mut producing, |cluster, node| {
         if node == 0 {
             assert_eq!(warnings(cluster), ["versions_differ", "upgrade_unfinished"]);
-            cluster.dlog(["cluster", "finish-upgrade"]).run().expect_code(UNSAFE).expect_says(&["n2 runs dlog 0.6.0"]);
+            cluster.dlog(["cluster", "finish-upgrade"]).run().expect_code(UNSAFE).expect_says(&["n2 runs dlog 0.7.0"]);
             administer(cluster, "mixed");
         }
     });
@@ -216,13 +216,14 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
     });
     assert_eq!(plan, wanted);
     assert_eq!(level(&cluster), before);
-    let raised = add_schemas_without_the_registry(&cluster, &old, &new);
-    crate::queues::upgrade::before(&cluster, &old, &new);
+    assert_eq!([add_schema(&cluster, &old, "A"), add_schema(&cluster, &new, "B")], [1, 2]);
+    crate::queues::upgrade::let_jobs_die(&cluster, &old, &new);
 
     replace_each(&mut cluster, &old, &mut producing, |_, _| {});
     assert_eq!(warnings(&cluster), [""; 0]);
     tier_more(&cluster, &input, 2, &old);
-    assert_eq!(add_schema(&cluster, &old, "D"), raised + 1);
+    assert_eq!(["B", "C"].map(|name| add_schema(&cluster, &old, name)), [2, 3]);
+    crate::queues::upgrade::retry_and_reject(&cluster, &old);
     replace_all(&mut cluster, &new, &mut producing, true);
     administer(&cluster, "again");
     replace_all(&mut cluster, &old, &mut producing, false);
@@ -237,8 +238,8 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
     assert_eq!(level(&cluster), before + 1);
     assert_eq!(warnings(&cluster), [""; 0]);
     cluster.dlog(["cluster", "finish-upgrade"]).ok().expect_says(&["no upgrade to finish"]);
-    use_the_registry(&cluster, raised);
-    crate::queues::upgrade::after(&cluster, &old, &new);
+    assert_eq!([add_schema(&cluster, &new, "C"), add_schema(&cluster, &old, "D")], [3, 4]);
+    crate::queues::upgrade::retry_and_reject(&cluster, &new);
     assert_refused(&mut cluster, &old);
     tier_more(&cluster, &input, 3, &old);
 
@@ -248,6 +249,35 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
     let rows = cluster.consume(TOPIC, None);
     input.assert_exact("what the cluster gives", &rows);
     acks::assert_kept(&produced.acks, &rows, |line| input.events[line - 1].line.clone());
+    cluster.finish();
+}
+
+#[test]
+fn schemas_and_dead_letters_of_version_0_6_go_on() {
+    let (new, old) = match binary::older("0.6.0") {
+        Ok(old) => (binary::dlog(), old),
+        Err(why) => return skip("upgrade from 0.6", &why),
+    };
+    let turn = Turn::take("upgrade-0.6");
+    let mut cluster = form(turn.dir(), [&old; 3]);
+    let replace = |cluster: &mut Cluster, binary: &Path| {
+        for node in 0..cluster.nodes.len() {
+            assert_eq!(cluster.nodes[node].terminate(), 0);
+            cluster.nodes[node].set_binary(binary);
+            cluster.restart(node);
+            cluster.wait_healthy();
+        }
+    };
+    replace(&mut cluster, &new);
+    let raised = add_schemas_without_the_registry(&cluster, &old, &new);
+    crate::queues::upgrade::before(&cluster, &old, &new);
+    replace(&mut cluster, &old);
+    assert_eq!(add_schema(&cluster, &old, "D"), raised + 1);
+    replace(&mut cluster, &new);
+
+    cluster.dlog(["cluster", "finish-upgrade"]).ok();
+    use_the_registry(&cluster, raised);
+    crate::queues::upgrade::after(&cluster, &old, &new);
     cluster.finish();
 }
 
