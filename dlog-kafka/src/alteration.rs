@@ -14,6 +14,7 @@ use dlog_replication::command::SetTopicDefaults;
 use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;
 use std::collections::{BTreeMap, BTreeSet};
+use tokio::time::Instant;
 
 #[derive(Clone, Copy)]
 enum Target {
@@ -34,23 +35,31 @@ pub struct Alteration {
 }
 
 impl Alteration {
-    /// Starts an alteration without changes.
+    /// Starts an alteration without changes, for a request that arrived at `asked`.
     ///
     /// # Errors
-    /// If the topic doesn't exist, or the resource has no settings to change.
-    pub fn begin(broker: &Broker, resource_type: i8, name: &str) -> Result<Alteration, KafkaError> {
+    /// If the topic doesn't exist, the resource has no settings to change, or group 0 doesn't answer.
+    pub async fn begin(
+        broker: &Broker,
+        resource_type: i8,
+        name: &str,
+        asked: Instant,
+    ) -> Result<Alteration, KafkaError> {
         let refused = |error: ResponseError, text: &str| Err((error.code(), text.to_owned()));
         broker.may(if resource_type == configs::TOPIC {
             Permission::topic(Operation::AlterConfigs, name)
         } else {
             Permission::OPERATOR
         })?;
+        // Resets and appends depend on the present settings and defaults, which this node may not have yet.
+        broker.metadata.catch_up_for_change(asked).await.map_err(|error| to_kafka(broker, error))?;
         let begin = |target, held| Ok(Alteration { target, held, config: BTreeMap::new() });
         let context = broker.context();
-        let is_node = || context.catalogue().nodes().any(|info| name.parse() == Ok(info.node.0));
+        let catalogue = context.catalogue();
+        let is_node = || catalogue.nodes().any(|info| name.parse() == Ok(info.node.0));
         match resource_type {
-            configs::TOPIC => match context.catalogue().topic_by_name(name) {
-                Some(info) => begin(Target::Topic(info.topic), configs::of_topic(info)),
+            configs::TOPIC => match catalogue.topic_by_name(name) {
+                Some(info) => begin(Target::Topic(info.topic), configs::of_topic(&catalogue, info)),
                 None => {
                     let (error, text) = configs::missing_topic(name);
                     refused(error, text)
@@ -78,7 +87,7 @@ impl Alteration {
         self.config.extend(others.map(|it| (it.name.to_owned(), reset.to_owned())));
     }
 
-    /// As in Kafka, a topic's setting goes back to the cluster's.
+    /// As in Kafka, a topic's setting gets the cluster's present default; `finish` looks it up.
     fn reset_value(&self) -> &'static str {
         if let Target::Topic(_) = self.target { INHERIT } else { "" }
     }
@@ -126,9 +135,17 @@ impl Alteration {
             let altered = admin::defaults::alter(broker.context(), &broker.caller, request).await;
             return altered.map(drop).map_err(|error| to_kafka(broker, error));
         };
+        let catalogue = broker.context().catalogue();
+        let config = match catalogue.topic(topic) {
+            Some(info) => catalogue.with_present_defaults(info, self.config),
+            None => self.config,
+        };
+        if config.is_empty() {
+            return Ok(());
+        }
         let request = AlterTopicRequest {
             topic: Some((&TopicRef::Id(topic)).into()),
-            config: self.config,
+            config,
             dry_run: validate_only,
             ..AlterTopicRequest::default()
         };

@@ -2,9 +2,9 @@
 
 use super::errors::KafkaError;
 use dlog_core::TopicName;
-use dlog_replication::TopicSettings;
 use dlog_replication::catalogue::TopicInfo;
 use dlog_replication::settings::{MIN_IN_SYNC, SETTINGS, Setting, SettingError, Values};
+use dlog_replication::{Catalogue, TopicSettings};
 use kafka_protocol::ResponseError;
 
 /// Kafka's resource type for a topic.
@@ -55,7 +55,7 @@ pub struct Config {
     pub fixed: bool,
     /// The broker setting that defines the default, and the default itself.
     pub default: Option<(&'static str, String)>,
-    /// The cluster's default when the topic was created.
+    /// The value from the cluster that a reset would leave.
     pub inherited: Option<String>,
     /// What a user of Kafka must know about it in dlog.
     pub documentation: Option<String>,
@@ -102,17 +102,17 @@ pub fn to_dlog(name: &str, value: &str) -> Result<String, KafkaError> {
 }
 
 /// All settings of a topic.
-pub fn of_topic(info: &TopicInfo) -> Vec<Config> {
-    configs(info, settings())
+pub fn of_topic(catalogue: &Catalogue, info: &TopicInfo) -> Vec<Config> {
+    configs(catalogue, info, settings())
 }
 
 /// The settings that only dlog has. They are shown only to a client that names them, such as a mirror.
-pub fn only_of_dlog(info: &TopicInfo) -> Vec<Config> {
-    configs(info, SETTINGS.iter().filter(|setting| !setting.is_of_kafka() && !setting.is_of_mirror()))
+pub fn only_of_dlog(catalogue: &Catalogue, info: &TopicInfo) -> Vec<Config> {
+    configs(catalogue, info, SETTINGS.iter().filter(|setting| !setting.is_of_kafka() && !setting.is_of_mirror()))
 }
 
-fn configs(info: &TopicInfo, settings: impl Iterator<Item = &'static Setting>) -> Vec<Config> {
-    let config = |setting: &Setting| {
+fn configs(catalogue: &Catalogue, info: &TopicInfo, settings: impl Iterator<Item = &'static Setting>) -> Vec<Config> {
+    let config = |setting: &'static Setting| {
         let (own, default) = (info.settings.own(setting), default_of(setting, info.replicas));
         (own.is_some() || !setting.is_hidden).then(|| Config {
             name: setting.kafka_name,
@@ -125,7 +125,7 @@ fn configs(info: &TopicInfo, settings: impl Iterator<Item = &'static Setting>) -
             kind: kind_of(setting),
             fixed: false,
             default: setting.broker_name.map(|name| (name, default)),
-            inherited: info.settings.inherited(setting).map(|value| setting.values.to_kafka(&value)),
+            inherited: catalogue.default_after_reset(info, setting).map(|value| setting.values.to_kafka(&value)),
             documentation: no_effect(setting),
         })
     };
@@ -165,7 +165,7 @@ mod tests {
         for (name, value) in pairs {
             info.settings.set(name, &to_dlog(name, value).expect(name)).expect(name);
         }
-        of_topic(&info)
+        of_topic(&catalogue(), &info)
     }
 
     #[test]

@@ -154,7 +154,7 @@ fn details(
     let result = result
         .with_num_partitions(info.partitions as i32)
         .with_replication_factor(info.replicas as i16)
-        .with_configs(Some(configs::of_topic(&info).into_iter().map(config).collect()));
+        .with_configs(Some(configs::of_topic(&broker.context().catalogue(), &info).into_iter().map(config).collect()));
     // With `validate_only` the topic gets no id.
     match version >= IDS_SINCE && created.response.created {
         true => result.with_topic_id(topic_ids::uuid_of(broker.context().cluster_id(), info.topic)),

@@ -67,9 +67,9 @@ async fn describe(
             let catalogue = broker.context().catalogue();
             let info = catalogue.topic_by_name(&resource.resource_name);
             let info = info.ok_or_else(|| configs::missing_topic(&resource.resource_name))?;
-            let mut all = configs::of_topic(info);
+            let mut all = configs::of_topic(&catalogue, info);
             if resource.configuration_keys.as_ref().is_some_and(|keys| !keys.is_empty()) {
-                all.extend(configs::only_of_dlog(info));
+                all.extend(configs::only_of_dlog(&catalogue, info));
             }
             Ok(all)
         }
@@ -117,7 +117,7 @@ fn message(config: Config, with_synonyms: bool, version: i16) -> DescribeConfigs
     let is_inherited = inherited.is_some() && source == Source::Cluster;
     let own = (source != Source::Default && !is_inherited).then(|| synonym(name, &value, source));
     let of_broker = default.as_ref().map_or(name, |(name, _)| name);
-    let inherited = inherited.filter(|_| source != Source::Default).map(|it| synonym(of_broker, &it, Source::Cluster));
+    let inherited = inherited.map(|it| synonym(of_broker, &it, Source::Cluster));
     let default = default.map(|(name, value)| synonym(name, &value, Source::Default));
     let result = DescribeConfigsResourceResult::default()
         .with_name(StrBytes::from_static_str(name))

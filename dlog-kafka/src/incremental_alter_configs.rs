@@ -4,11 +4,12 @@
 use super::alteration::{Alteration, Repeated};
 use super::configs::invalid;
 use super::errors::KafkaError;
-use super::{Broker, configs, group_configs, metadata};
+use super::{Broker, configs, group_configs};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
 use kafka_protocol::messages::{ApiKey, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
+use tokio::time::Instant;
 
 /// Kafka's numbers for the operations on a setting.
 const SET: i8 = 0;
@@ -18,13 +19,12 @@ const SUBTRACT: i8 = 3;
 
 /// Alters topics one by one. If one fails, the others are still altered.
 pub async fn answer(broker: &Broker, request: IncrementalAlterConfigsRequest) -> IncrementalAlterConfigsResponse {
-    let topics = request.resources.iter().filter(|resource| resource.resource_type == configs::TOPIC);
-    metadata::catch_up_if_missing(broker, topics.map(|resource| resource.resource_name.as_str())).await;
+    let asked = Instant::now();
     let repeated = Repeated::among(request.resources.iter().map(|it| (it.resource_type, it.resource_name.clone())));
     let mut responses = Vec::with_capacity(request.resources.len());
     for resource in request.resources {
         let done = match repeated.check(resource.resource_type, &resource.resource_name) {
-            Ok(()) => alter(broker, &resource, request.validate_only).await,
+            Ok(()) => alter(broker, &resource, request.validate_only, asked).await,
             refused => refused,
         };
         let (error, text) = broker.code_and_text(ApiKey::IncrementalAlterConfigs, done);
@@ -35,12 +35,17 @@ pub async fn answer(broker: &Broker, request: IncrementalAlterConfigsRequest) ->
     IncrementalAlterConfigsResponse::default().with_responses(responses)
 }
 
-async fn alter(broker: &Broker, resource: &AlterConfigsResource, validate_only: bool) -> Result<(), KafkaError> {
+async fn alter(
+    broker: &Broker,
+    resource: &AlterConfigsResource,
+    validate_only: bool,
+    asked: Instant,
+) -> Result<(), KafkaError> {
     if resource.resource_type == configs::GROUP {
         let settings: Vec<_> = resource.configs.iter().map(of_group).collect::<Result<_, _>>()?;
         return group_configs::alter(broker, &resource.resource_name, &settings, validate_only).await;
     }
-    let mut alteration = Alteration::begin(broker, resource.resource_type, &resource.resource_name)?;
+    let mut alteration = Alteration::begin(broker, resource.resource_type, &resource.resource_name, asked).await?;
     for config in &resource.configs {
         change(&mut alteration, config)?;
     }

@@ -23,6 +23,7 @@ mod protection;
 pub mod recovery;
 mod replicas;
 mod requests;
+mod resets;
 mod sessions;
 pub(crate) mod state;
 mod storing;
@@ -188,6 +189,7 @@ impl Catalogue {
                 let (topic, first_log) = self.ids.take_topic(plan.partitions, changes);
                 let replicas = self.nodes.take_replicas(&sets, changes);
                 self.topics.create(index, topic, (first_log, self.ids.first_term()), plan, replicas, changes);
+                self.note_creation(topic, changes);
                 Ok(CommandOutcome::TopicCreated { topic, partitions: sets.len() as u32, created: true })
             }
             CommandBody::DeleteTopic(delete) => self.delete_topic(index, delete, changes),

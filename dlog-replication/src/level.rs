@@ -152,6 +152,8 @@ pub const LEVEL_OF_RECOVERY_GAPS: u32 = 8;
 pub const LEVEL_OF_INHERITANCE: u32 = 8;
 /// The level from which a mirror notes whether its source is protected.
 pub const LEVEL_OF_MIRRORED_PROTECTION: u32 = 8;
+/// The level from which the catalogue also notes topics that were restored from the cluster's own backup.
+pub const LEVEL_OF_RESTORE_NOTES: u32 = 9;
 
 impl CommandBody {
     /// The level that the catalogue must have before such a command may be proposed.

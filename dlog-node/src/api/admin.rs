@@ -50,7 +50,7 @@ use dlog_replication::{Catalogue, Command, CommandBody, CommandId, CommandOutcom
 use std::time::Duration;
 
 /// Longest wait for group 0, whatever the caller's own deadline.
-const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
+pub(super) const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Converts the rejection of a command to an error for the client, with outcome rejected.
 pub(super) fn rejection(rejection: &Rejection) -> ErrorDetail {

@@ -5,7 +5,7 @@ use super::state::Key;
 use super::{Catalogue, TopicInfo};
 use crate::changes::Changes;
 use crate::command::{CopyLoss, CopyNote, NoteCopies};
-use crate::level::LEVEL_OF_COPY_NOTES;
+use crate::level::{LEVEL_OF_COPY_NOTES, LEVEL_OF_RESTORE_NOTES};
 use crate::outcome::CommandOutcome;
 use dlog_core::{ProducerId, TopicId};
 use prost::Message;
@@ -85,6 +85,12 @@ impl Catalogue {
         self.copies.get(topic.name.as_str()).map(|info| &**info).filter(|info| info.topic == topic.topic.0)
     }
 
+    /// Whether a mirror or a restore has made this topic. Below level 9, a finished restore of the
+    /// cluster's own backup leaves no trace.
+    pub fn is_copy(&self, topic: &TopicInfo) -> bool {
+        topic.settings.marks_a_copy() || self.copy_of(topic).is_some()
+    }
+
     /// Whether two producers of a topic could have this id, and so take each other's batches for
     /// retries.
     pub fn is_ambiguous(&self, producer: ProducerId, topic: &TopicInfo) -> bool {
@@ -101,6 +107,14 @@ impl Catalogue {
             }
         }
         CommandOutcome::CopiesNoted
+    }
+
+    /// Notes a topic that a restore has created, since its settings show that only until the restore ends.
+    pub(super) fn note_creation(&mut self, topic: TopicId, changes: &mut Changes) {
+        let topic = self.topic(topic).expect("it has just been created");
+        if self.level >= LEVEL_OF_RESTORE_NOTES && topic.settings.is_being_restored() {
+            self.change_copy(&topic.clone(), changes, |_| {});
+        }
     }
 
     /// Notes the end of a mirror. One that ended below level 6 has this cluster's own producers with

@@ -18,9 +18,8 @@ use std::collections::BTreeMap;
 
 /// A schema registry needs one partition that keeps every record.
 const SCHEMAS: &str = "_schemas";
-/// A hundred years. A restore creates each topic with this `min.compaction.lag.ms`, and so do the
-/// commands of earlier versions, which couldn't ask for a topic without defaults.
-const LAG_OF_RESTORES_MS: u64 = 3_153_600_000_000;
+/// The defaults that may contradict a topic's own settings, in the order in which they are left out.
+pub(super) const MAY_CONTRADICT: [&str; 3] = [DISCARD, REMOTE_STORAGE, "cleanup.policy"];
 
 /// Invariant: [`TopicDefaults::check`] passes. A number is 0 if it has no default here.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -120,7 +119,7 @@ impl Catalogue {
             settings.put(setting, own.own(setting));
         };
         // The creator's choice wins over a default that contradicts it, as compaction does tiering.
-        for name in [DISCARD, REMOTE_STORAGE, "cleanup.policy"] {
+        for name in MAY_CONTRADICT {
             if check_policy(&settings).is_err() {
                 leave_out(&mut settings, name);
             }
@@ -138,9 +137,8 @@ impl Catalogue {
 }
 
 /// Tables and registries must keep their records, and copies must equal their originals.
-fn takes_defaults(name: &str, own: &TopicSettings) -> bool {
-    let is_copy = own.mirrors().or(own.promoted_from()).is_some() || own.min_compaction_lag_ms() == LAG_OF_RESTORES_MS;
-    name != SCHEMAS && own.partitioner().is_none() && !is_copy
+pub(super) fn takes_defaults(name: &str, own: &TopicSettings) -> bool {
+    name != SCHEMAS && own.partitioner().is_none() && !own.marks_a_copy()
 }
 
 #[cfg(test)]

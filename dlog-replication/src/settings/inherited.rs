@@ -7,7 +7,8 @@ use dlog_core::inherited::{self, INHERIT, KEYS, VALUES};
 use std::collections::{BTreeMap, BTreeSet};
 
 impl TopicSettings {
-    /// The cluster's default when the topic was created, whether or not the topic uses it.
+    /// The cluster's default when the topic was created, or when Kafka's protocol last reset the setting.
+    /// The topic may have another value.
     pub fn inherited(&self, setting: &Setting) -> Option<String> {
         setting.values.parse(inherited::values(self.text(VALUES)?).get(setting.name)?)
     }
@@ -39,6 +40,14 @@ impl TopicSettings {
         self.put_text(KEYS, &inherited::keys_text(&keys));
     }
 
+    /// The value of `inherited.values` once the topic has inherited these `defaults`.
+    pub(crate) fn inherited_values_with(&self, defaults: &TopicSettings) -> String {
+        let new = Vec::from_iter(defaults.all_own());
+        let mut values = inherited::values(self.text(VALUES).unwrap_or_default());
+        values.extend(new.iter().map(|(setting, value)| (setting.name, value.as_str())));
+        inherited::values_text(&values)
+    }
+
     /// Keeps the list of inherited settings true after `changes`. A restore and a mirror give it themselves.
     pub(super) fn track_inherited(&mut self, changes: &SettingChanges) {
         if changes.settings.text(KEYS).or(changes.settings.text(SOURCE)).is_some() {
@@ -52,7 +61,8 @@ impl TopicSettings {
     }
 
     /// Parses the changes that a request makes to these settings, as [`SettingChanges::requested`] does.
-    /// `inherit` gives a setting its inherited value, or else its default.
+    /// `inherit` gives a setting its inherited value, or else its default. If the request also sets
+    /// `inherited.values`, those count.
     ///
     /// # Errors
     /// [`SettingError`] for the first setting that is refused.
@@ -63,9 +73,13 @@ impl TopicSettings {
         level: u32,
     ) -> Result<SettingChanges, SettingError> {
         let (mut config, mut inherited) = (config.clone(), Vec::new());
+        let mut source = self.clone();
+        if let Some(values) = config.get(VALUES) {
+            source.put_text(VALUES, values);
+        }
         for (key, value) in config.iter_mut().filter(|(_, value)| *value == INHERIT) {
             let setting = Setting::named(key)?;
-            *value = self.inherited(setting).unwrap_or_default();
+            *value = source.inherited(setting).unwrap_or_default();
             inherited.extend((!value.is_empty()).then(|| setting.name.to_owned()));
         }
         Ok(SettingChanges { inherited, ..SettingChanges::requested(&config, replicas, level)? })

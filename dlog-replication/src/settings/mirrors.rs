@@ -4,7 +4,20 @@ use super::{SettingChanges, TopicSettings, table::Setting};
 use dlog_core::copy::{self, NONE_OWN, OWN, SOURCE};
 use std::collections::BTreeSet;
 
+/// A hundred years. A restore creates each topic with this `min.compaction.lag.ms`, and so do the
+/// commands of earlier versions, which couldn't ask for a topic without defaults.
+const LAG_OF_RESTORES_MS: u64 = 3_153_600_000_000;
+
 impl TopicSettings {
+    pub(crate) fn is_being_restored(&self) -> bool {
+        self.min_compaction_lag_ms() == LAG_OF_RESTORES_MS
+    }
+
+    /// Whether they are those of a mirror, of a promoted one, or of an unfinished restore.
+    pub(crate) fn marks_a_copy(&self) -> bool {
+        self.mirrors().or(self.promoted_from()).is_some() || self.is_being_restored()
+    }
+
     /// The names in `mirror.own`; `None` if no mirror of version 0.5 or later has set the topic up.
     pub fn own_of_mirror(&self) -> Option<BTreeSet<&str>> {
         self.text(OWN).map(copy::own_names)

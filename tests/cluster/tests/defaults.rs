@@ -3,7 +3,11 @@
 use crate::gaps::run;
 use crate::tier;
 use dlog_cluster_tests::http::Http;
-use dlog_cluster_tests::{Cluster, Turn, wait};
+use dlog_cluster_tests::kafka::{Kafka, text};
+use dlog_cluster_tests::{Cluster, Node, Turn, Verb, wait};
+use kafka_protocol::messages::IncrementalAlterConfigsRequest;
+use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use rustix::process::Signal;
 use serde_json::{Value, json};
 
 fn defaults(cluster: &Cluster) -> Value {
@@ -16,6 +20,54 @@ fn shape(cluster: &Cluster, topic: &str) -> Value {
     let count = |list: &Value| list.as_array().map(Vec::len);
     let [retention, segment] = ["retention.ms", "segment.bytes"].map(|key| &it["config"][key]);
     json!([count(&it["partitions"]), count(&it["partitions"][0]["replicas"]), retention, segment])
+}
+
+/// The request by which Kafka's tools remove a topic's own `retention.ms`.
+pub fn removal_of_retention(topic: &str) -> IncrementalAlterConfigsRequest {
+    let (of_topic, delete) = (2, 1);
+    let config = AlterableConfig::default().with_name(text("retention.ms")).with_config_operation(delete);
+    let resource = AlterConfigsResource::default().with_resource_type(of_topic).with_resource_name(text(topic));
+    IncrementalAlterConfigsRequest::default().with_resources(vec![resource.with_configs(vec![config])])
+}
+
+/// Returns the error code.
+fn remove_retention(node: &Node, topic: &str) -> i16 {
+    Kafka::to(node).ask(1, &removal_of_retention(topic)).responses[0].error_code
+}
+
+#[test]
+fn kafkas_reset_takes_the_present_default_also_at_a_node_that_is_behind() {
+    let turn = Turn::take("defaults-reset");
+    let mut cluster = Cluster::start(&turn, 3);
+    run(&cluster, "cluster defaults --config retention.ms=1h");
+    run(&cluster, "topic create own protected --config retention.ms=90d");
+    run(&cluster, "topic alter protected --config protected=true");
+    run(&cluster, "topic create inherits");
+    let backup = turn.dir().join("backup");
+    cluster.dlog(["cluster", "backup", "--topic", "own"]).args([&backup]).ok();
+    cluster.dlog(["cluster", "restore", "--topic", "own", "--as", "restored"]).args([&backup]).ok();
+
+    // The request waits in the socket of a node that misses the new default.
+    let (mut behind, others) = (Kafka::to(&cluster.nodes[2]), cluster.nodes[0].options().client_address());
+    assert!(behind.topics().is_some());
+    cluster.nodes[2].process().signal(Signal::STOP);
+    let raise = ["cluster", "defaults", "--config", "retention.ms=30d", "--timeout", "60s"];
+    Verb::new(&others, raise).ok();
+    behind.send(1, &removal_of_retention("own"));
+    cluster.nodes[2].process().signal(Signal::CONT);
+    assert_eq!(behind.receive::<IncrementalAlterConfigsRequest>(1).responses[0].error_code, 0);
+
+    let invalid_config = 40;
+    for (topic, error) in [("inherits", 0), ("restored", 0), ("protected", invalid_config)] {
+        assert_eq!(remove_retention(&cluster.nodes[2], topic), error, "{topic}");
+    }
+    let retention = |topic| cluster.describe(topic)["config"]["retention.ms"].take();
+    let wanted = ["2592000000", "3600000", "3600000", "7776000000"];
+    wait::until_ok("each has its retention", wait::LONG, || {
+        let found = ["own", "inherits", "restored", "protected"].map(retention);
+        if found == wanted { Ok(()) } else { Err(format!("{found:?}")) }
+    });
+    cluster.finish();
 }
 
 #[test]

@@ -185,6 +185,18 @@ impl Metadata {
         Ok(())
     }
 
+    /// As [`Metadata::catch_up`], but waits as long as the change that follows would.
+    ///
+    /// # Errors
+    /// Those of group 0.
+    pub async fn catch_up_for_change(&self, asked: Instant) -> Result<(), ErrorDetail> {
+        // Other requests share the short wait, and must not be held up by the long one.
+        match self.catch_up(asked).await {
+            Ok(()) => Ok(()),
+            Err(_) => admin::barrier(&self.context, admin::COMMAND_TIMEOUT).await,
+        }
+    }
+
     /// Whether the cluster has this level. A node that is behind catches up before it says no.
     ///
     /// # Errors

@@ -148,11 +148,36 @@ def inherited(s):
     s.must(change_configs(t.name, *((DELETE, key, None) for key in own(s, t) if key not in declared)))
     check("reconciled by Strimzi")
     s.note("its own", own(s, t))
+
+    # The defaults change while the topic has its own values.
+    resets = {
+        "AlterConfigs": alter_configs(t.name, list(declared.items())),
+        "IncrementalAlterConfigs": change_configs(t.name, *((DELETE, key, None) for key in keys)),
+    }
+    for step, (name, reset) in enumerate([*resets.items(), *resets.items()]):
+        s.must(change_configs(t.name, (SET, "retention.ms", "7776000000"), (SET, "max.message.bytes", "3000000")))
+        if step < len(resets):
+            case = f"{name} after a new default"
+            changes = [(SET, key, str(int(value) * (step + 2))) for key, value in defaults.items()]
+        else:
+            case = f"{name} without a default"
+            changes = [(SET, "log.retention.ms", "2592000000"), (DELETE, "message.max.bytes", None)]
+        s.must(change_configs("", *changes, kind=BROKER))
+        s.check(f"before {case}", describe_configs(t.name, keys).but(IncludeSynonyms=True), defaults_of_the_cluster)
+        s.must(reset)
+        check(case)
     s.must(change_configs("", *((DELETE, key, None) for key in defaults), kind=BROKER))
 
 
 def values_and_sources(answer):
     return {config["Name"]: [config["Value"], config["ConfigSource"]] for config in answer["Results"][0]["Configs"]}
+
+
+def defaults_of_the_cluster(answer):
+    return {
+        config["Name"]: [[synonym["Name"], synonym["Value"]] for synonym in config["Synonyms"] if synonym["Source"] == 3]
+        for config in answer["Results"][0]["Configs"]
+    }
 
 
 def values_only(answer):
