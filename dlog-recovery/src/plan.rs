@@ -24,7 +24,7 @@ use dlog_core::write::LogPoint;
 use dlog_core::{LogId, LogIndex, NodeId, Offset, Term};
 use dlog_replication::Catalogue;
 use dlog_replication::bootstrap::group_zero_replica;
-use dlog_replication::catalogue::recovery::{Recovery, Remaining};
+use dlog_replication::catalogue::recovery::{Recovery, Remaining, SKIPPED_TERMS};
 use dlog_replication::catalogue::{AuditEntry, NodeInfo};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -34,7 +34,6 @@ pub const GAP_DEFAULT: u64 = dlog_core::recovery_gaps::GAP_MIN;
 pub const GAP_MAX: u64 = 100 * GAP_DEFAULT;
 /// Intents, size bounds and tombstones hold indexes of group 0, so lost ones must not come again.
 const SKIPPED_INDEXES: u64 = 1 << 32;
-const SKIPPED_TERMS: u64 = 1 << 20;
 /// Kafka's leader epochs have 31 bits.
 const TERM_MAX: u64 = 1 << 30;
 /// Unique ids have only 10 bits for their node, so few node ids can be spared.

@@ -4,6 +4,7 @@ use super::ask;
 use super::committed_offsets::{catalogue, resolve};
 use crate::partitions::partition_of;
 use crate::{Broker, transactions};
+use dlog_core::Term;
 use dlog_core::transaction::InTransaction;
 use dlog_groups::request::{Commit, CommittedOffset, Membership, Partition};
 use dlog_groups::{Answer, Request};
@@ -93,6 +94,24 @@ pub async fn stage(broker: &Broker, request: TxnOffsetCommitRequest, version: i1
     TxnOffsetCommitResponse::default().with_topics(topics.collect())
 }
 
+/// Refuses an offset that was read in an earlier topic of this name. It would skip records of this one.
+fn check_epoch(
+    catalogue: &Catalogue,
+    partition: Partition,
+    committed: &CommittedOffset,
+) -> Result<Partition, ResponseError> {
+    // Sarama sends epoch 0 with every commit. Offset 0 skips nothing, and Java commits it with the old
+    // epoch after it has noticed the new topic, until it reads a record.
+    if committed.epoch <= 0 || committed.offset == 0 {
+        return Ok(partition);
+    }
+    let term = Term(committed.epoch.unsigned_abs().into());
+    match catalogue.partition(partition.0, partition.1) {
+        Some(info) if !catalogue.is_of_earlier_topic(info, term) => Ok(partition),
+        _ => Err(ResponseError::UnknownTopicOrPartition),
+    }
+}
+
 /// Sends the offsets of known partitions to the coordinator. Returns a result for every offset.
 async fn store(
     broker: &Broker,
@@ -109,10 +128,14 @@ async fn store(
     let catalogue = catalogue(broker, key, &group, knows_all).await;
     let mut known: Vec<Result<Partition, ResponseError>> = Vec::new();
     for (topic, all) in &offsets {
-        known.extend(match &catalogue {
-            Ok(catalogue) => resolve(broker, key, catalogue, topic, all.iter().map(|(index, _)| *index)),
-            Err(error) => vec![Err(*error); all.len()],
-        });
+        match &catalogue {
+            Ok(catalogue) => {
+                let partitions = resolve(broker, key, catalogue, topic, all.iter().map(|(index, _)| *index));
+                let offsets = partitions.into_iter().zip(all);
+                known.extend(offsets.map(|(partition, (_, offset))| check_epoch(catalogue, partition?, offset)));
+            }
+            Err(error) => known.extend(vec![Err(*error); all.len()]),
+        }
     }
     let requested = offsets.into_iter().flat_map(|(_, all)| all).zip(&known);
     let positions: Vec<_> = requested.filter_map(|((_, offset), partition)| Some((partition.ok()?, offset))).collect();

@@ -2,7 +2,7 @@
 //! field above its level, so every version that knows the cluster's level can start from it.
 
 use super::state::{Key, MetadataValue, NodeValue, PartitionValue};
-use super::{AuditEntry, Catalogue, LoadError};
+use super::{AuditEntry, Catalogue, LoadError, PartitionInfo};
 use crate::bootstrap::voter_count;
 use crate::changes::{Changes, StateKey};
 use crate::level::LEVEL_OF_RECOVERY_GAPS;
@@ -15,6 +15,8 @@ use std::ops::Range;
 
 /// How many ids of topics, logs and replicas are left out, since lost nodes may have given them.
 pub const SKIPPED_IDS: u32 = 1 << 20;
+/// How many terms are left out, since lost nodes may have held further elections.
+pub const SKIPPED_TERMS: u64 = 1 << 20;
 
 pub struct Recovery {
     /// Where group 0 restarts. It is the intent of every log.
@@ -52,6 +54,17 @@ impl Catalogue {
     /// The term in which new logs begin.
     pub fn first_term(&self) -> Term {
         self.ids.first_term()
+    }
+
+    /// Whether a term that a client names for this partition must be that of an earlier topic of its name.
+    ///
+    /// The clients of a copy know the terms of its source. And a recovery raises the first term of a log
+    /// that keeps its older records. Not every recovery has left a note, so any such high term is exempt.
+    pub fn is_of_earlier_topic(&self, partition: &PartitionInfo, term: Term) -> bool {
+        let may_be_recovered = partition.first_term.0 >= SKIPPED_TERMS;
+        term < partition.first_term
+            && !may_be_recovered
+            && self.topic(partition.topic).is_some_and(|topic| !self.is_copy(topic))
     }
 
     /// How many nodes the cluster has had. One that is left alone has not chosen a single copy by mistake.

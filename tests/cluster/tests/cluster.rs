@@ -55,6 +55,7 @@ mod put_back;
 mod queues;
 mod quiet;
 mod recovery;
+mod recreated_topics;
 mod registry;
 mod removed_files;
 mod replicas;

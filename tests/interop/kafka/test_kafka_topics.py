@@ -4,6 +4,7 @@ import asyncio
 import json
 import logging
 import os
+import tempfile
 import threading
 import time
 import unittest
@@ -13,8 +14,10 @@ import confluent_kafka
 import kafka
 import kafka_admins
 import kafka_clients
+import kafka_groups
 import nodes
 from confluent_kafka.admin import NewPartitions, NewTopic
+from test_kafka_groups_long import Members, java
 
 LONG = bool(os.environ.get("DLOG_KAFKA_LONG"))
 # How often a topic is made anew under each client.
@@ -226,6 +229,43 @@ class MadeAnew(unittest.TestCase):
             nodes.dlog(CLUSTER.servers, "topic", "delete", topic, "--yes")
         for reader in readers:
             reader.stop()
+
+    def test_automatic_commits_go_on_and_leave_the_old_offsets_behind(self):
+        topic, folder = "committed-anew", tempfile.TemporaryDirectory(prefix="dlog-anew.")
+        self.addCleanup(folder.cleanup)
+        nodes.dlog(CLUSTER.servers, "topic", "create", topic)
+        nodes.dlog(CLUSTER.servers, "produce", topic, stdin=b"old\n" * 100)
+        kinds = (kafka_groups.Confluent, kafka_groups.Python)
+        members = [kind(CLUSTER.servers, f"anew-{kind.name}", [topic]) for kind in kinds]
+        for member in members:
+            self.addCleanup(member.stop)
+        groups, programs = [member.group for member in members], Members(folder.name)
+        self.addCleanup(programs.kill_all)
+        for client in kafka_clients.JAVA_CLIENTS:
+            groups.append(f"anew-{client.name}")
+            automatic = ("enable.auto.commit=true", "auto.commit.interval.ms=200")
+            settings = (f"bootstrap.servers={CLUSTER.servers}", *automatic)
+            programs.start(client.name, java(client.libraries, topic, groups[-1], *settings))
+
+        def committed(group):
+            listed = json.loads(nodes.dlog(CLUSTER.servers, "group", "list", "-o", "json"))
+            if group not in [known["group"] for known in listed]:
+                return 0
+            described = json.loads(nodes.dlog(CLUSTER.servers, "group", "describe", group, "-o", "json"))
+            return sum(position["committed"] or 0 for position in described["positions"])
+
+        def until_committed(offset, most):
+            deadline = time.monotonic() + 2 * kafka_clients.TIMEOUT
+            while set((found := {group: committed(group) for group in groups}).values()) != {offset}:
+                self.assertLessEqual(max(found.values()), most, found)
+                self.assertLess(time.monotonic(), deadline, found)
+                time.sleep(0.1)
+
+        until_committed(100, most=100)
+        nodes.dlog(CLUSTER.servers, "topic", "delete", topic, "--yes")
+        nodes.dlog(CLUSTER.servers, "topic", "create", topic)
+        nodes.dlog(CLUSTER.servers, "produce", topic, stdin=b"new\n" * 3)
+        until_committed(3, most=3)
 
 
 class Partitions(unittest.TestCase):

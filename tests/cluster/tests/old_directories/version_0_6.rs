@@ -51,6 +51,9 @@ fn its_directories_and_backup_hold_all_that_they_held() {
     assert_holds(&restored, &expected);
     restored.finish();
 
+    // The records before the recovery have epochs below the partition's first term.
+    assert_eq!(crate::recreated_topics::commit(&cluster, &[("flights", 1, 1)]), [None]);
+
     // The new version goes on with the old jobs and backup.
     run(&cluster, "queue retry thumbnails --dead");
     let retried = run(&cluster, "queue take thumbnails -n 5 --max-wait 60s").json_lines();
