@@ -133,7 +133,11 @@ fn configs(catalogue: &Catalogue, info: &TopicInfo, settings: impl Iterator<Item
 }
 
 pub fn no_effect(setting: &Setting) -> Option<String> {
-    setting.ignored.map(|why| format!("This has no effect in dlog: {why}."))
+    setting.ignored.map(no_effect_because)
+}
+
+pub fn no_effect_because(why: &str) -> String {
+    format!("This has no effect in dlog: {why}.")
 }
 
 /// The default for a topic with this many replicas, in Kafka's spelling.

@@ -1,8 +1,10 @@
 //! The settings of a group, which Kafka's requests treat like those of a topic: the session timeout
-//! of a shared group, and all of a queue's.
+//! of a shared group, and all of a queue's. Kafka's others have `fixed` values.
+
+mod fixed;
 
 use super::alteration::to_kafka;
-use super::configs::{Config, Kind, Source, invalid};
+use super::configs::{Config, Kind, Source, invalid, no_effect_because};
 use super::errors::KafkaError;
 use super::{Broker, queues};
 use dlog_core::error::ErrorCode;
@@ -17,7 +19,7 @@ use std::time::Duration;
 
 const SESSION: &str = "consumer.session.timeout.ms";
 
-/// The names of all settings.
+/// The names of the settings that can be changed.
 pub fn names() -> impl Iterator<Item = &'static str> {
     settings::ALL.iter().map(|(name, _)| *name).chain([SESSION])
 }
@@ -49,17 +51,21 @@ pub async fn describe(broker: &Broker, group: &str) -> Option<Vec<Config>> {
         name,
         value: own.get(*name).map_or(*default, String::as_str).to_owned(),
         source: if own.contains_key(*name) { Source::Group } else { Source::Default },
-        kind: match *default {
-            "true" => Kind::Boolean,
-            number if number.parse::<i32>().is_ok() => Kind::Int,
-            _ => Kind::Text,
-        },
+        kind: kind_of(default),
         fixed: false,
         default: None,
         inherited: None,
-        documentation: None,
+        documentation: settings::without_effect(name).map(no_effect_because),
     });
-    Some([session].into_iter().chain(of_queue).collect())
+    Some([session].into_iter().chain(of_queue).chain(fixed::all(context)).collect())
+}
+
+fn kind_of(default: &str) -> Kind {
+    match default {
+        "true" | "false" => Kind::Boolean,
+        number if number.parse::<i32>().is_ok() => Kind::Int,
+        _ => Kind::Text,
+    }
 }
 
 /// Sets each setting that has a value, and restores the default of the others.
@@ -75,8 +81,10 @@ pub async fn alter(
         return refused(format!("a group's name has 1 to {NAME_BYTES_MAX} bytes"));
     }
     // As in Kafka, an unknown setting may be deleted.
-    if let Some((name, _)) = all.iter().find(|(name, value)| value.is_some() && names().all(|known| known != *name)) {
-        return Err(invalid(format!("there is no group setting {name:.80}; there are {SESSION} and those of queues")));
+    for (name, value) in all.iter().filter(|(name, _)| names().all(|known| known != *name)) {
+        if let Some(value) = value {
+            fixed::check(broker.context(), name, value)?;
+        }
     }
     let mut seen = BTreeSet::new();
     if let Some((name, _)) = all.iter().find(|(name, _)| !seen.insert(*name)) {

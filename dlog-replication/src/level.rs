@@ -70,6 +70,7 @@
 //!
 //! Level 9 allows:
 //! - a note on every topic that a restore creates: [`CopyInfo`](crate::catalogue::CopyInfo)
+//! - the settings of topics and queues that Kafka 4.4 has added
 
 use crate::command::CommandBody;
 use crate::settings::level_of;
@@ -154,6 +155,8 @@ pub const LEVEL_OF_INHERITANCE: u32 = 8;
 pub const LEVEL_OF_MIRRORED_PROTECTION: u32 = 8;
 /// The level from which the catalogue also notes topics that were restored from the cluster's own backup.
 pub const LEVEL_OF_RESTORE_NOTES: u32 = 9;
+/// The level from which topics and queues store the settings that Kafka 4.4 has added.
+pub const LEVEL_OF_KAFKA_4_4: u32 = 9;
 
 impl CommandBody {
     /// The level that the catalogue must have before such a command may be proposed.
@@ -177,8 +180,10 @@ impl CommandBody {
             CommandBody::SetTierStore(_) => LEVEL_OF_TIERING,
             CommandBody::NoteCopies(_) => LEVEL_OF_COPY_NOTES,
             CommandBody::SetGroupSession(_) => LEVEL_OF_GROUP_SESSIONS,
-            CommandBody::SetTopicDefaults(set) if set.expirations.is_some() => LEVEL_OF_EXPIRATIONS,
-            CommandBody::SetTopicDefaults(_) => LEVEL_OF_TOPIC_DEFAULTS,
+            CommandBody::SetTopicDefaults(set) => {
+                let least = if set.expirations.is_some() { LEVEL_OF_EXPIRATIONS } else { LEVEL_OF_TOPIC_DEFAULTS };
+                least.max(level_of(Some(&set.settings), &set.removed))
+            }
             CommandBody::NoteChange(_) => LEVEL_OF_NOTED_CHANGES,
             // `RaiseLevel` is proposed only once every node has reported that it supports it.
             _ => 0,

@@ -12,7 +12,7 @@ if [ "${1:-}" != --jars ] && [ $# -lt 3 ]; then
     sed -n 's/^#   //p' "$0" >&2
     exit 2
 fi
-"$scripts/jars.sh" "$jars" org.apache.kafka:kafka_2.13:4.3.0 org.slf4j:slf4j-simple:1.7.36
+"$scripts/jars.sh" "$jars" org.apache.kafka:kafka_2.13:4.4.0 org.slf4j:slf4j-simple:1.7.36
 if [ "$1" = --jars ]; then
     echo "$jars"
     exit

@@ -78,7 +78,7 @@ if [ "${1:-}" = --judge ]; then
 fi
 
 if [ "${1:-}" = --record ]; then
-    java=$(scripts/fetch/java-client.sh 4.3.0)
+    java=$(scripts/fetch/java-client.sh 4.4.0)
     go=$(scripts/fetch/kafka-go.sh)
     export DLOG_BIN
     exec "$venv/bin/python" tests/interop/batches/record_clients.py "$java" "$go/client"

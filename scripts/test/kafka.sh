@@ -15,13 +15,13 @@ export DLOG_KAFKA_LONG=1
 
 java_clients() {
     DLOG_JAVA_CLIENTS=$(scripts/fetch/java-client.sh 3.9.0)
-    DLOG_JAVA_CLIENTS+=:$(scripts/fetch/java-client.sh 4.3.0)
+    DLOG_JAVA_CLIENTS+=:$(scripts/fetch/java-client.sh 4.4.0)
     export DLOG_JAVA_CLIENTS
 }
 
 part_clients() {
     java_clients
-    scripts/fetch/jars.sh "$folder/connect" org.apache.kafka:connect-{runtime,file}:4.3.0
+    scripts/fetch/jars.sh "$folder/connect" org.apache.kafka:connect-{runtime,file}:4.4.0
     DLOG_KAFKA_CONNECT="$folder/connect/*"
     DLOG_KAFKA_PYTHON_2=$folder/kafka-python-2.3.3
     # Debian's Python has pip only inside an environment.
@@ -54,24 +54,24 @@ part_go-suites() {
 part_differential() { scripts/test/differential.sh; }
 
 part_tools() {
-    scripts/fetch/jars.sh "$folder/tools" org.apache.kafka:{kafka-tools,kafka_2.13}:4.3.0 $logging
+    scripts/fetch/jars.sh "$folder/tools" org.apache.kafka:{kafka-tools,kafka_2.13}:4.4.0 $logging
     DLOG_KAFKA_TOOLS="$folder/tools/*" scripts/test/interop.sh test_kafka_tools.py
 }
 
 part_logins() {
     local for_oauth=(org.bitbucket.b_c:jose4j:0.9.6 com.fasterxml.jackson.core:jackson-databind:2.21.2)
-    DLOG_JAVA_CLIENTS=$(scripts/fetch/java-client.sh 4.3.0 "${for_oauth[@]}") DLOG_KAFKA_GO=$(scripts/fetch/kafka-go.sh) \
+    DLOG_JAVA_CLIENTS=$(scripts/fetch/java-client.sh 4.4.0 "${for_oauth[@]}") DLOG_KAFKA_GO=$(scripts/fetch/kafka-go.sh) \
         DLOG_KAFKA_NODE=$(scripts/fetch/kafka-node.sh) scripts/test/interop.sh long_logins.py
 }
 
 part_mirror() {
     scripts/fetch/kafka-broker.sh --jars >/dev/null
-    DLOG_JAVA_CLIENTS=$(scripts/fetch/java-client.sh 4.3.0) DLOG_KAFKA_GO=$(scripts/fetch/kafka-go.sh) \
+    DLOG_JAVA_CLIENTS=$(scripts/fetch/java-client.sh 4.4.0) DLOG_KAFKA_GO=$(scripts/fetch/kafka-go.sh) \
         scripts/test/interop.sh 'long_mirror*.py'
 }
 
 part_streams() {
-    scripts/fetch/jars.sh "$folder/streams" org.apache.kafka:kafka-streams:4.3.0 $logging
+    scripts/fetch/jars.sh "$folder/streams" org.apache.kafka:kafka-streams:4.4.0 $logging
     DLOG_KAFKA_STREAMS="$folder/streams/*" scripts/test/interop.sh long_streams.py
 }
 
@@ -85,12 +85,12 @@ part_starved() {
 }
 
 part_shared() {
-    DLOG_JAVA_CLIENTS=$(scripts/fetch/java-client.sh 4.3.0) DLOG_KAFKA_GO=$(scripts/fetch/kafka-go.sh) \
+    DLOG_JAVA_CLIENTS=$(scripts/fetch/java-client.sh 4.4.0) DLOG_KAFKA_GO=$(scripts/fetch/kafka-go.sh) \
         scripts/test/interop.sh long_shared_groups.py
 }
 
 part_queues() {
-    DLOG_JAVA_CLIENTS=$(scripts/fetch/java-client.sh 4.3.0) DLOG_KAFKA_GO=$(scripts/fetch/kafka-go.sh) \
+    DLOG_JAVA_CLIENTS=$(scripts/fetch/java-client.sh 4.4.0) DLOG_KAFKA_GO=$(scripts/fetch/kafka-go.sh) \
         scripts/test/interop.sh long_queues.py
     scripts/test/interop.sh long_queue_day.py
 }

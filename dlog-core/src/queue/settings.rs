@@ -18,6 +18,8 @@ pub const RETRY_DELAY: &str = "share.retry.delay.ms";
 pub const DEAD_LETTER: &str = "errors.deadletterqueue.topic.name";
 /// Whether the queue remembers the jobs that it has copied there. Kafka has no such setting.
 pub const REMEMBERS: &str = "errors.deadletterqueue.remember.enable";
+/// Whether Kafka copies a dead job's key and value, or only writes headers. dlog always copies them.
+pub const COPIES_RECORD: &str = "errors.deadletterqueue.copy.record.enable";
 /// [`COMMITTED`] or [`UNCOMMITTED`].
 pub const ISOLATION: &str = "share.isolation.level";
 /// Where the queue begins in a topic that is added; see [`Begin`].
@@ -37,13 +39,14 @@ pub const UNCOMMITTED: &str = "read_uncommitted";
 pub const RETRY_DELAY_MAX: Duration = Duration::from_secs(3600);
 
 /// All settings with their defaults.
-pub const ALL: [(&str, &str); 13] = [
+pub const ALL: [(&str, &str); 14] = [
     (LOCK, "30000"),
     (DELIVERIES, "5"),
     (MAX_LOCKED, "2000"),
     (RETRY_DELAY, "0"),
     (DEAD_LETTER, ""),
     (REMEMBERS, "true"),
+    (COPIES_RECORD, "false"),
     (ISOLATION, UNCOMMITTED),
     (FROM, "latest"),
     (RENEWS, "true"),
@@ -101,6 +104,15 @@ pub fn is_known(name: &str) -> bool {
     ALL.iter().any(|(known, _)| *known == name)
 }
 
+/// Why a queue's setting has no effect; `None` if it has one.
+pub fn without_effect(name: &str) -> Option<&'static str> {
+    match name {
+        COPIES_RECORD => Some("a dead letter always has the job's record, since a retry may need it"),
+        ASSIGNMENT_INTERVAL | ASSIGNOR_OFFLOAD => Some("dlog assigns partitions at once"),
+        _ => None,
+    }
+}
+
 struct Texts<'a>(&'a BTreeMap<String, String>);
 
 impl Texts<'_> {
@@ -138,6 +150,7 @@ impl Settings {
         let texts = Texts(own);
         texts.read(ASSIGNMENT_INTERVAL, "an interval is a number", |text| text.parse::<i32>().ok())?;
         texts.switch(ASSIGNOR_OFFLOAD)?;
+        texts.switch(COPIES_RECORD)?;
         let settings = Settings {
             lock: texts.millis(LOCK, 1_000..=43_200_000, "a lock lasts 1s to 12h")?,
             deliveries: texts.number(DELIVERIES, 2..=1_000, "a job has 2 to 1000 deliveries")?,

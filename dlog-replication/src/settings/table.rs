@@ -1,4 +1,4 @@
-//! All topic settings. Names, types and ranges are those of Kafka 4.3, except that segments may be
+//! All topic settings. Names, types and ranges are those of Kafka 4.4, except that segments may be
 //! smaller, and that Kafka lacks some ([`Setting::is_of_kafka`]). Defaults are Kafka's too,
 //! unless dlog behaves differently.
 
@@ -25,6 +25,8 @@ pub struct Setting {
     pub is_hidden: bool,
     /// The protobuf tag of a field of its own, which versions before 0.3 know.
     pub(super) field: Option<usize>,
+    /// Whether Kafka 4.4 has added it. Versions before 0.8 can't store those.
+    pub(super) is_of_kafka_4_4: bool,
 }
 
 const INT: i64 = i32::MAX as i64;
@@ -39,6 +41,7 @@ const ONE_FORMAT: &str = "dlog has one record format";
 const ANY_TIME: &str = "every timestamp is accepted";
 const OWN_RATE: &str = "dlog itself limits how fast replicas catch up";
 const ONE_SWITCH: &str = "`remote.storage.enable=false` stops uploads, and keeps objects";
+const NO_LAG: &str = "dlog uploads each segment once it has ended";
 
 const CODECS: [(&str, &str); 6] = [
     ("producer", "producer"),
@@ -54,7 +57,7 @@ const PARTITIONERS: [(&str, &str); 4] =
 
 /// Those with an effect come first. The arguments of a number are its least value, its greatest
 /// value and its default.
-pub static SETTINGS: [Setting; 46] = [
+pub static SETTINGS: [Setting; 50] = [
     new("cleanup.policy", Values::Policy).field(6).broker("log.cleanup.policy"),
     new(COMPRESSION, Values::Word(&CODECS)).broker(COMPRESSION),
     size("max.batch.bytes", 0, INT, BATCH_BYTES_DEFAULT as i64)
@@ -105,6 +108,12 @@ pub static SETTINGS: [Setting; 46] = [
     time("local.retention.ms", -2, LONG, DAY).unlimited(-1).limits(1, CENTURY).broker("log.local.retention.ms"),
     switch("remote.log.copy.disable", false).ignored(ONE_SWITCH),
     switch("remote.log.delete.on.disable", false).ignored(ONE_SWITCH),
+    size("remote.copy.lag.bytes", -1, LONG, -1).broker("log.remote.copy.lag.bytes").ignored(NO_LAG).of_kafka_4_4(),
+    time("remote.copy.lag.ms", -1, LONG, 0).broker("log.remote.copy.lag.ms").ignored(NO_LAG).of_kafka_4_4(),
+    // Queues.
+    switch("errors.deadletterqueue.group.enable", false)
+        .ignored("whoever may write to a topic may make it a dead-letter topic")
+        .of_kafka_4_4(),
     // Replication and durability.
     count(MIN_IN_SYNC, 1, INT, 1).broker(MIN_IN_SYNC).ignored("a majority of the replicas acknowledges each record"),
     switch("unclean.leader.election.enable", false)
@@ -118,6 +127,10 @@ pub static SETTINGS: [Setting; 46] = [
     count("compression.gzip.level", -1, 9, -1).broker("compression.gzip.level").ignored(ONE_LEVEL),
     count("compression.lz4.level", 1, 17, 9).broker("compression.lz4.level").ignored(ONE_LEVEL),
     count("compression.zstd.level", -131_072, 22, 3).broker("compression.zstd.level").ignored(ONE_LEVEL),
+    size("max.decompressed.message.bytes", 1, INT - 8, INT - 8)
+        .broker("max.decompressed.message.bytes")
+        .ignored("dlog has fixed limits on the size of decompressed records")
+        .of_kafka_4_4(),
     time("message.timestamp.after.max.ms", 0, LONG, LONG)
         .broker("log.message.timestamp.after.max.ms")
         .ignored(ANY_TIME),
@@ -144,7 +157,7 @@ pub(super) fn effective_names() -> String {
 }
 
 const fn new(name: &'static str, values: Values) -> Setting {
-    Setting { name, kafka_name: name, broker_name: None, values, ignored: None, is_hidden: false, field: None }
+    Setting { name, kafka_name: name, broker_name: None, values, ignored: None, is_hidden: false, field: None, is_of_kafka_4_4: false }
 }
 
 const fn number(name: &'static str, unit: Unit, range: (i64, i64), default: i64) -> Setting {
@@ -213,6 +226,10 @@ impl Setting {
 
     const fn hidden(self) -> Setting {
         Setting { is_hidden: true, ..self }
+    }
+
+    const fn of_kafka_4_4(self) -> Setting {
+        Setting { is_of_kafka_4_4: true, ..self }
     }
 
     const fn field(self, tag: usize) -> Setting {

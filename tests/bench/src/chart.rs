@@ -9,7 +9,7 @@ const TOP: usize = 44;
 /// Where the bars begin, and the length of the longer one of a pair.
 const LEFT: f64 = 270.0;
 const LONGEST: f64 = 360.0;
-const SYSTEMS: [(&str, &str); 2] = [("dlog, synced", "#1a66c2"), ("Kafka 4.3, not synced", "#a3a9b0")];
+const SYSTEMS: [(&str, &str); 2] = [("dlog, synced", "#1a66c2"), ("Kafka 4.4, not synced", "#a3a9b0")];
 
 /// Each row has its own scale. Returns `None` unless all rows were measured.
 pub fn draw(rows: &[Row], samples: &Samples) -> Option<String> {

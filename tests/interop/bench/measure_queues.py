@@ -1,4 +1,4 @@
-"""Measures queues beside Kafka 4.3 and NATS JetStream, and delayed and dead jobs: `make bench SUITE=queues`.
+"""Measures queues beside Kafka 4.4 and NATS JetStream, and delayed and dead jobs: `make bench SUITE=queues`.
 
 The comparison needs `go` and `nats-server` on the PATH, and Java and Maven.
 """

@@ -11,7 +11,7 @@ HEAD = """\
 
 <!-- `scripts/test/differential.sh --page` writes this from tests/interop/differential/known.py. -->
 
-A [test](../../tests/interop/differential/README.md) sends the same requests to Apache Kafka 4.3 and
+A [test](../../tests/interop/differential/README.md) sends the same requests to Apache Kafka 4.4 and
 to dlog, in every version that dlog supports, and compares the responses field by field. This page
 lists every difference that it finds, apart from ids, addresses, error texts, the order of lists and
 the numbers of leader epochs. [Kafka clients](../kafka.md) covers durability, limits and missing

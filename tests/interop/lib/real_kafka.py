@@ -122,7 +122,7 @@ def mirror_maker(stack, folder, old, new, *settings, env=None):
     properties = (ROOT / "docs/examples/kafka/mirror-maker.properties").read_text()
     file = folder / "mirror-maker.properties"
     file.write_text(properties.replace("old-kafka:9092", old).replace("127.0.0.1:7411", new) + "\n".join(settings))
-    jars, parts = ROOT / "target/kafka/mirror", [f"org.apache.kafka:connect-{it}:4.3.0" for it in ("mirror", "runtime")]
+    jars, parts = ROOT / "target/kafka/mirror", [f"org.apache.kafka:connect-{it}:4.4.0" for it in ("mirror", "runtime")]
     subprocess.run([ROOT / "scripts/fetch/jars.sh", jars, *parts, "org.slf4j:slf4j-simple:1.7.36"], check=True)
     java = (*JAVA, "-cp", f"{jars}/*")
     main = ("-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "org.apache.kafka.connect.mirror.MirrorMaker")

@@ -71,7 +71,7 @@ impl QueueApi {
         }
         let mut what = None;
         if self.groups.passes_on() && !only_reads {
-            check_settings(caller, &mut request)?;
+            check_settings(&self.context().catalogue(), caller, &mut request)?;
             let known = self.preset_of(&request.queue).await?.unwrap_or_default();
             what = allow_preset(caller, &request, &known)?;
         }

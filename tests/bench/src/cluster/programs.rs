@@ -7,7 +7,7 @@ use std::process::Command;
 
 /// The same list as in `scripts/test/kafka.sh`, so that both share one folder.
 const KAFKA_JARS: [&str; 3] =
-    ["org.apache.kafka:kafka-tools:4.3.0", "org.apache.kafka:kafka_2.13:4.3.0", "org.slf4j:slf4j-simple:1.7.36"];
+    ["org.apache.kafka:kafka-tools:4.4.0", "org.apache.kafka:kafka_2.13:4.4.0", "org.slf4j:slf4j-simple:1.7.36"];
 /// The delay in `slow_sync.c`.
 pub const SYNC_DELAY_MS: f64 = 2.0;
 

@@ -15,6 +15,7 @@ from ..build import (
 )
 from ..session import scenario
 
+GROUP = 32
 LONG, INT = str(2**63 - 1), str(2**31 - 1)
 NUMBERS = ["-2", "-1", "0", "1", " 7 ", "+8", "1.5", "", "1h"]
 LONGS, INTS = [*NUMBERS, "604800000", LONG, str(2**63)], [*NUMBERS, "10485760", INT, str(2**31)]
@@ -28,6 +29,7 @@ VALUES = {
     "compression.type": ["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd", "none", "GZIP"],
     "compression.zstd.level": ["-131073", "-131072", "0", "22", "23"],
     "delete.retention.ms": LONGS,
+    "errors.deadletterqueue.group.enable": BOOLEANS,
     "file.delete.delay.ms": LONGS,
     "flush.messages": LONGS,
     "flush.ms": LONGS,
@@ -37,6 +39,7 @@ VALUES = {
     "local.retention.bytes": ["-3", *LONGS],
     "local.retention.ms": ["-3", *LONGS],
     "max.compaction.lag.ms": LONGS,
+    "max.decompressed.message.bytes": [*INTS, "2147483639", "2147483640"],
     "max.message.bytes": INTS,
     "message.timestamp.after.max.ms": LONGS,
     "message.timestamp.before.max.ms": LONGS,
@@ -45,6 +48,8 @@ VALUES = {
     "min.compaction.lag.ms": LONGS,
     "min.insync.replicas": ["0", "1", "2", "3", "x"],
     "preallocate": BOOLEANS,
+    "remote.copy.lag.bytes": LONGS,
+    "remote.copy.lag.ms": LONGS,
     "remote.log.copy.disable": BOOLEANS,
     "remote.log.delete.on.disable": BOOLEANS,
     "remote.storage.enable": BOOLEANS,
@@ -68,6 +73,22 @@ def own(s, topic):
 def defaults(s):
     answer = s.check("topic", describe_configs(s.topic().name))
     s.note("without values to try", sorted({one["Name"] for one in answer["Results"][0]["Configs"]} - VALUES.keys()))
+
+
+@scenario("DescribeConfigs", since=4)
+def of_groups(s):
+    """Fails if Kafka has a setting that dlog lacks. `defaults` does the same for topics."""
+    group = s.name("g")
+    configs = s.must(describe_configs(group, None, GROUP))["Results"][0]["Configs"]
+
+    def written_back(config):
+        change = change_configs(group, (SET, config["Name"], config["Value"] or ""), kind=GROUP)
+        return s.ask(change.but(ValidateOnly=True))["Responses"][0]["ErrorCode"]
+
+    s.note("written back", {config["Name"]: written_back(config) for config in configs})
+    copies = "errors.deadletterqueue.copy.record.enable"
+    s.check("dead letters", change_configs(group, (SET, copies, "true"), kind=GROUP))
+    s.check("read back", describe_configs(group, [copies], GROUP), values_and_sources)
 
 
 @scenario("CreateTopics", since=7)

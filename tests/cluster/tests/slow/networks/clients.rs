@@ -9,7 +9,7 @@ const OF_ADDRESSES: [&str; 4] =
     ["address_ambiguous", "address_unreachable", "certificate_lacks_host", "listeners_differ"];
 
 fn java_classes() -> PathBuf {
-    repository().join("target/kafka/4.3.0")
+    repository().join("target/kafka/4.4.0")
 }
 
 /// Fetches Java's client, which is impossible from inside the test's network.
@@ -17,7 +17,7 @@ pub fn prepare() {
     static FETCHED: std::sync::Once = std::sync::Once::new();
     FETCHED.call_once(|| {
         if full() && !java_classes().join("JavaClient.class").exists() {
-            Verb::of(&repository().join("scripts/fetch/java-client.sh"), "", ["4.3.0"]).ok();
+            Verb::of(&repository().join("scripts/fetch/java-client.sh"), "", ["4.4.0"]).ok();
         }
     });
 }
