@@ -20,6 +20,7 @@ use tokio::time::Instant;
 pub struct Admin {
     pub(crate) client: Client,
     max_age_ms: u32,
+    only_topic: Option<dlog_core::TopicId>,
 }
 
 /// The argument of [`Admin::create_topic`]. Only the name is required; take the other fields from
@@ -73,7 +74,14 @@ mod trimming;
 
 impl Admin {
     pub(crate) fn new(client: Client) -> Admin {
-        Admin { client, max_age_ms: 0 }
+        Admin { client, max_age_ms: 0, only_topic: None }
+    }
+
+    /// Makes a deletion, a trim and a change of settings fail with `unknown_topic` unless the topic has
+    /// this id. So a change that somebody has confirmed can't hit a newer topic of the same name.
+    #[must_use]
+    pub fn only_topic(self, id: dlog_core::TopicId) -> Admin {
+        Admin { only_topic: Some(id), ..self }
     }
 
     /// Allows health, status and the lists of nodes, topics and partitions to come from a node's

@@ -9,6 +9,7 @@ mod choosing;
 mod letters;
 mod listing;
 mod partitions;
+mod plan;
 mod ranges;
 mod records;
 
@@ -16,6 +17,7 @@ pub use bookkeeping::{delete_group, without_bookkeeping};
 pub use changing::{Change, Report};
 pub use letters::compacts;
 pub use listing::{Job, Jobs};
+pub use plan::Plan;
 pub use ranges::{follows, pair};
 
 use dlog_client::v1::{Death, JobRange, JobState, LetterRange};

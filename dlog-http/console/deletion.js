@@ -1,13 +1,13 @@
 // Deletes a topic, a group or a queue, once the user has seen what is lost and has typed its name.
 
-import { address, list, request, segment } from "./api.js";
+import { address, ask, list, request, segment } from "./api.js";
 import { h, tell } from "./dom.js";
 import { bytes, count, some, visible } from "./format.js";
 import { dialog, field } from "./parts.js";
 
 const LOSSES_MAX = 12;
 
-function confirm(what, name, losses, path) {
+function confirm(what, name, losses, path, check) {
   const shown = losses.filter(Boolean);
   dialog(`Delete the ${what} ${visible(name)}?`, [
     shown.slice(0, LOSSES_MAX).map((text) => h("p.bad", {}, text)),
@@ -15,6 +15,7 @@ function confirm(what, name, losses, path) {
     field("Type its name to confirm", "name", { required: true }),
   ], "Delete", async (said) => {
     if (said.name !== visible(name)) throw new Error("That is not its name.");
+    await check?.();
     await request(path, { method: "DELETE" });
     tell("Deleted.");
     location.hash = `#/${what}s`;
@@ -23,15 +24,21 @@ function confirm(what, name, losses, path) {
 
 const jobs = (queue) => `${count(queue.ready)} ready, ${count(queue.delayed)} delayed and ${count(queue.dead_waiting ?? queue.dead)} dead jobs`;
 
+async function checkJobs(name, shown) {
+  const now = await ask("queue", { name });
+  const counts = (queue) => [queue.ready + queue.delayed + queue.locked, queue.dying + (queue.dead_waiting ?? queue.dead)];
+  if (counts(now).some((number, at) => number > counts(shown)[at])) throw new Error(`Nothing was deleted: it now has ${jobs(now)}. Cancel, and begin again.`);
+}
+
 export const deleteGroup = (name, queue, group) => confirm(queue ? "queue" : "group", name, [queue
   ? `Its settings are lost, and it forgets ${jobs(queue)}. Their records stay in the topics.`
   : `Its committed offsets in ${some(group.positions.length, "partition")} are lost. Its consumers then begin where their settings say.`,
-], address("group", { name }));
+], address("group", { name }), queue ? () => checkJobs(name, queue) : undefined);
 
 export async function deleteTopic(name) {
   const path = `topics/${segment(name)}`;
   // This fails for a protected topic.
-  await request(address(path, { dry_run: true }), { method: "DELETE" });
+  const { id } = await (await request(address(path, { dry_run: true }), { method: "DELETE" })).json();
   const [topics, groups, queues] = await Promise.all([
     list("topics", { prefix: name, limit: 1, fresh: true }), list("groups", { topic: name, fresh: true }), list("queues", { fresh: true }),
   ]);
@@ -46,5 +53,5 @@ export async function deleteTopic(name) {
     ...queues.rows.flatMap(ofQueue),
     ...groups.rows.map((one) => one.protocol !== "queue" && one.lag !== 0 && `The group ${visible(one.group)} has not read ${one.lag == null ? "all" : count(one.lag)} of them.`),
     (groups.total > groups.rows.length || queues.total > queues.rows.length) && "Further groups and queues may lose records.",
-  ], path);
+  ], address(path, { id }));
 }

@@ -55,12 +55,13 @@ async function change(name, verb, job) {
   // Two jobs can have the same place, but not the same letter.
   const at = job?.letter?.topic ? job.letter : job;
   const which = job ? { job: `${at.topic}:${at.partition}:${at.offset}` } : { all: true };
-  const send = (dry_run) => post(address(`queue/${verb.toLowerCase()}`, { name, ...which, dry_run }));
-  const plan = await send(true);
+  // With the preview as its body, the change leaves out the jobs that die meanwhile.
+  const send = (preview) => post(address(`queue/${verb.toLowerCase()}`, { name, ...which, planned: true, dry_run: !preview }), preview);
+  const plan = await send();
   dialog(`${verb} ${job ? "this job" : "all dead jobs"}?`, effects(plan), total(plan) > 0 && verb, async () => {
     let report, done = 0;
     do {
-      report = await send(false);
+      report = await send(plan);
       done += total(report);
     } while (report.interrupted && !report.problems.length);
     const text = `${verb === "Retry" ? "Retried" : "Discarded"} ${some(done, "job")}.`;

@@ -16,14 +16,15 @@ async function preview(name, { topic, partition, to }) {
   const typed = to.trim();
   const start = (!/^-\d+$/.test(typed) && startOf(typed)) || { from: typed };
   const place = { name, topic, partition: start.partition ?? partition, to: start.from };
-  const { partitions } = await post(address("group/seek", { ...place, dry_run: true }));
+  const plan = await post(address("group/seek", { ...place, dry_run: true }));
+  const { partitions } = plan;
   const rows = partitions.slice(0, ROWS).map((one) => [one.partition, offsetText(one.from), offsetText(one.to), effect(one)]);
   dialog("Reset these offsets?", [
     h("p", {}, `The group ${visible(name)} moves in ${some(partitions.length, "partition")} of ${topic}.`),
     table("Changes", ["Partition", "From", "To", "Effect"], rows),
     partitions.length > ROWS && h("p.quiet", {}, `These are the first ${ROWS}.`),
   ], "Reset", async () => {
-    await post(address("group/seek", place));
+    await post(address("group/seek", { ...place, planned: true }), plan);
     tell("The offsets are reset.");
     refresh();
   });

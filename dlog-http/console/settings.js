@@ -14,8 +14,8 @@ function meaning(key, value) {
   return key.endsWith(".ms") ? age(value / 1000) : bytes(Number(value));
 }
 
-const alter = async (name, body, dry_run) =>
-  (await request(address(`topics/${segment(name)}`, { dry_run }), { method: "PATCH", body })).json();
+const alter = async ({ name, id }, body, dry_run) =>
+  (await request(address(`topics/${segment(name)}`, { id, dry_run }), { method: "PATCH", body })).json();
 
 // These delete or hide records without another question.
 const RISKS = [
@@ -31,7 +31,7 @@ const deletion = ({ records, is_upper_bound }) => records === null
 
 async function preview(topic, key, value) {
   const change = { [key]: value };
-  const { config, would_delete } = await alter(topic.name, change, true);
+  const { config, would_delete } = await alter(topic, change, true);
   // The node may know the setting by another name.
   const changed = Object.keys({ ...topic.config, ...config }).filter((one) => !one.startsWith("inherited.") && config[one] !== topic.config[one]);
   const shown = (one, text = "default") => [h("code", {}, visible(text)), meaning(one, text) && ` (${meaning(one, text)})`];
@@ -40,7 +40,7 @@ async function preview(topic, key, value) {
   const warning = [would_delete && deletion(would_delete), risk?.[1]].filter(Boolean).join(" ");
   const lines = changed.length ? changed.map(line) : h("p", {}, h("code", {}, key), " has this value already.");
   dialog("Change this setting?", [lines, Boolean(warning) && h("p.bad", {}, prose(warning))], "Change", async () => {
-    await alter(topic.name, change);
+    await alter(topic, change);
     tell("Changed.");
     refresh();
   });

@@ -3,17 +3,20 @@
 use super::problem::Problem;
 use super::response::{HttpResponse, HttpResult};
 use super::routes::Call;
+use super::topics::parsed_within;
 use dlog_client::v1::JobState;
-use dlog_core::limits::KIB;
-use dlog_format::jobs::{self, Change, Jobs, Known, Report};
+use dlog_core::limits::{KIB, MIB};
+use dlog_format::jobs::{self, Change, Jobs, Known, Plan, Report};
 use dlog_format::show::queue::ListedJobJson;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::time::Instant;
 use utoipa::ToSchema;
 
 pub const STATES: &[&str] = &["dead", "delayed", "locked", "dying"];
 pub const LIMIT_MAX: u32 = 200;
 pub const VALUE_BYTES_MAX: u32 = 16 * KIB as u32;
+/// Enough for about 300,000 ranges of jobs.
+const PLAN_BYTES_MAX: usize = 8 * MIB;
 
 #[derive(Serialize, ToSchema)]
 #[schema(as = JobList)]
@@ -23,6 +26,20 @@ pub struct JobListJson<'a> {
     more: bool,
     /// Whether jobs may be missing, since their topics are forbidden, or their letters can't be read
     incomplete: bool,
+}
+
+/// With `planned`, the answer of a dry run.
+#[derive(Serialize)]
+struct PlannedReportJson {
+    #[serde(flatten)]
+    report: Report,
+    plan: String,
+}
+
+/// What a change with `planned` reads of that answer.
+#[derive(Deserialize)]
+struct PlanJson {
+    plan: String,
 }
 
 pub async fn list(mut call: Call) -> HttpResult {
@@ -60,7 +77,14 @@ async fn change(mut call: Call, discards: bool, overwrites: bool) -> HttpResult 
     let chosen: Result<Vec<_>, _> = call.query.all("job").iter().map(|text| jobs::place(text)).collect();
     let chosen = chosen.map_err(|why| Problem::invalid(format!("job: {why}")))?;
     let (is_all, is_dry_run) = (call.query.switch("all")?, call.query.switch("dry_run")?);
-    call.end_without_body("its parameters after a ?").await?;
+    let is_planned = call.query.switch("planned")?;
+    let mut plan = None;
+    if is_planned && !is_dry_run {
+        let body: PlanJson = parsed_within(&mut call, PLAN_BYTES_MAX).await?;
+        plan = Some(body.plan.parse::<Plan>().map_err(|why| Problem::invalid(format!("plan: {why}")))?);
+    } else {
+        call.end_without_body("its parameters after a ?").await?;
+    }
     if is_all != chosen.is_empty() {
         return Err(Problem::invalid("give either all=true, or job=TOPIC:PARTITION:OFFSET"));
     }
@@ -69,11 +93,15 @@ async fn change(mut call: Call, discards: bool, overwrites: bool) -> HttpResult 
     let is_stopped = &|| Instant::now() > end;
     let (client, jobs) = (&call.caller.client, (!is_all).then_some(&chosen[..]));
     let mut report = Report::default();
-    match (Change { client, queue: &queue, jobs, discards, is_dry_run, overwrites, is_stopped }).run(&mut report).await
-    {
-        Err(error) if report.count() == 0 => return Err(error.into()),
+    let change =
+        Change { client, queue: &queue, jobs, plan: plan.as_ref(), discards, is_dry_run, overwrites, is_stopped };
+    match change.run(&mut report).await {
+        Err(error) if report.count() == 0 || (is_planned && is_dry_run) => return Err(error.into()),
         Err(error) => report.problems.push(error.to_string()),
-        Ok(()) => {}
+        Ok(plan) if is_planned && is_dry_run => {
+            return Ok(HttpResponse::json(&PlannedReportJson { report, plan: plan.to_string() }));
+        }
+        Ok(_) => {}
     }
     Ok(HttpResponse::json(&report))
 }

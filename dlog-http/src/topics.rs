@@ -222,13 +222,14 @@ pub async fn describe(call: Call) -> HttpResult {
 
 pub async fn alter(mut call: Call) -> HttpResult {
     let dry_run = call.query.switch("dry_run")?;
+    let admin = admin_for_id(&mut call)?;
     let mut wanted = settings(parsed(&mut call).await?)?;
     let number = |text: String| text.parse().map_err(|_| Problem::invalid("replicas must be a number, such as 3"));
     let replicas: Option<u32> = wanted.remove("replicas").map(number).transpose()?;
-    let would_delete = if dry_run { DeletionJson::of(&call.admin(), call.name(), &wanted).await } else { None };
+    let would_delete = if dry_run { DeletionJson::of(&admin, call.name(), &wanted).await } else { None };
     let config = match replicas {
-        Some(replicas) => call.admin().change_replicas(call.name(), replicas, wanted, dry_run).await?.config,
-        None => call.admin().alter_topic(call.name(), wanted, dry_run).await?,
+        Some(replicas) => admin.change_replicas(call.name(), replicas, wanted, dry_run).await?.config,
+        None => admin.alter_topic(call.name(), wanted, dry_run).await?,
     };
     Ok(HttpResponse::json(&AlteredTopicJson {
         name: call.name(),
@@ -239,10 +240,19 @@ pub async fn alter(mut call: Call) -> HttpResult {
     }))
 }
 
+/// With the parameter `id`, it changes no newer topic of the same name.
+fn admin_for_id(call: &mut Call) -> Result<dlog_client::Admin, Problem> {
+    Ok(match call.query.number("id", 1..=u64::MAX)? {
+        Some(id) => call.admin().only_topic(dlog_core::TopicId(id)),
+        None => call.admin(),
+    })
+}
+
 pub async fn delete(mut call: Call) -> HttpResult {
     let dry_run = call.query.switch("dry_run")?;
+    let admin = admin_for_id(&mut call)?;
     call.query.end()?;
-    let deleted = call.admin().delete_topic(call.name(), dry_run).await?;
+    let deleted = admin.delete_topic(call.name(), dry_run).await?;
     let (id, partitions) = (deleted.topic_id, deleted.partitions as usize);
     Ok(HttpResponse::json(&TopicChangeJson { name: call.name(), id, partitions, created: None, dry_run }))
 }

@@ -1,7 +1,7 @@
 //! Confirmation prompts for changes that can't be undone.
 
 use anyhow::{Context, bail};
-use dlog_format::exit::ExitError;
+use dlog_format::exit::{Exit, ExitError};
 use std::io::{BufRead, IsTerminal};
 
 /// Whether somebody can see a question and answer it.
@@ -42,6 +42,14 @@ pub async fn agreed(question: &str) -> anyhow::Result<()> {
         bail!("nothing was changed: the answer was not yes");
     }
     Ok(())
+}
+
+/// The error for a confirmed change that would now take something else than its question named.
+pub fn outdated(now: &str) -> anyhow::Error {
+    let message = format!(
+        "nothing was changed: since the question, {now}\nnext: run the command again, or add --yes to skip the question"
+    );
+    ExitError { exit: Exit::Unsafe, message }.into()
 }
 
 async fn answer() -> anyhow::Result<String> {

@@ -1,5 +1,6 @@
 //! `dlog group`: shows and changes consumer groups, including those of Kafka clients.
 
+mod losses;
 mod seek;
 
 pub use seek::SeekArgs;
@@ -15,6 +16,7 @@ use dlog_format::cli::{ClientArgs, Output, runtime};
 use dlog_format::exit::Exit;
 use dlog_format::out;
 use dlog_format::show::{self, table};
+use losses::Losses;
 
 #[derive(clap::Subcommand, Debug)]
 pub enum GroupCommand {
@@ -77,7 +79,7 @@ impl Kind {
         admin: &Admin,
         group: &str,
         (topics, partition): (&[&str], Option<u32>),
-    ) -> anyhow::Result<Option<String>> {
+    ) -> anyhow::Result<Option<queue_losses::Unfinished>> {
         if self != Kind::Queue {
             return Ok(None);
         }
@@ -175,34 +177,24 @@ async fn delete_one(
     let of = if topics.is_empty() { String::new() } else { format!(" of {}", topics.join(", ")) };
     let word = kind.word();
     let shown = format!("{word} {}", escape(group));
-    let named = Vec::from_iter(topics.iter().map(String::as_str));
-    let jobs = kind.check(&client.admin(), group, (&named, None)).await;
-    let mut jobs =
-        jobs.with_context(|| format!("can't delete {shown}"))?.map(|jobs| format!(", and {jobs}")).unwrap_or_default();
-    if kind == Kind::Queue {
-        let dead =
-            match dlog_format::jobs::Known::find(&client.admin(), group, dlog_client::v1::JobState::Dead, u64::MAX)
-                .await
-            {
-                Err(error) if !error.is_retryable() => Default::default(),
-                known => known.with_context(|| format!("can't delete {shown}"))?,
-            };
-        let dead = dead.ranges().chain(&dead.counted).filter(|it| topics.is_empty() || topics.contains(&it.topic));
-        if let count @ 1.. = dead.map(|it| it.end - it.first).sum::<u64>() {
-            jobs += &format!(", and {count} dead jobs");
-        }
-    }
+    let find =
+        async || Losses::of(client, (kind, group), topics).await.with_context(|| format!("can't delete {shown}"));
+    let mut losses = find().await?;
     if !confirm.yes {
         out::note(format!(
-            "All committed offsets{of} in {shown} will be deleted{jobs}. Type the {word}'s name to confirm:"
+            "All committed offsets{of} in {shown} will be deleted{losses}. Type the {word}'s name to confirm:"
         ));
         confirm::typed(group, &shown).await?;
+        let named = std::mem::replace(&mut losses, find().await?);
+        if losses.exceed(&named) {
+            return Err(confirm::outdated(&format!("{shown} has got more jobs")));
+        }
     }
     let deleted = dlog_format::jobs::delete_group(&client.admin(), group, topics.to_vec()).await;
     let positions = deleted.with_context(|| format!("can't delete {shown}"))?;
     out::note(match topics {
-        [] => format!("deleted {shown} with {positions} committed offsets{jobs}"),
-        _ => format!("deleted {positions} committed offsets{of} in {shown}{jobs}"),
+        [] => format!("deleted {shown} with {positions} committed offsets{losses}"),
+        _ => format!("deleted {positions} committed offsets{of} in {shown}{losses}"),
     });
     Ok(())
 }

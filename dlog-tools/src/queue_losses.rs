@@ -220,16 +220,30 @@ async fn in_time<T>(call: impl Future<Output = Result<T, Error>>) -> Result<T, S
     answer.map_err(|error| error.to_string())
 }
 
-/// The unfinished jobs in the partitions that `is_meant` chooses, in words, if there are any.
-pub fn unfinished(queue: &QueueDescription, is_meant: impl Fn(&str, u32) -> bool) -> Option<String> {
+/// A number of unfinished jobs. It is shown in words.
+pub struct Unfinished {
+    pub count: u64,
+    dying: u64,
+    is_known: bool,
+}
+
+impl std::fmt::Display for Unfinished {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}{} unfinished jobs", if self.is_known { "" } else { "at least " }, self.count)?;
+        if self.dying > 0 {
+            write!(f, ", {} of them dead and not yet copied", self.dying)?;
+        }
+        Ok(())
+    }
+}
+
+/// The unfinished jobs in the partitions that `is_meant` chooses, if there are any.
+pub fn unfinished(queue: &QueueDescription, is_meant: impl Fn(&str, u32) -> bool) -> Option<Unfinished> {
     let all = Vec::from_iter(queue.partitions.iter().filter(|one| is_meant(&one.topic, one.partition)));
     let sum = |count: fn(&JobCounts) -> u64| all.iter().map(|one| count(&one.jobs)).sum::<u64>();
     let count = sum(|jobs| jobs.ready.unwrap_or(0) + jobs.locked + jobs.delayed + jobs.dying);
     let is_known = all.iter().all(|one| one.jobs.ready.is_some());
-    let dying = Some(sum(|jobs| jobs.dying)).filter(|dying| *dying > 0);
-    let dying = dying.map(|dying| format!(", {dying} of them dead and not yet copied")).unwrap_or_default();
-    let bound = if is_known { "" } else { "at least " };
-    (count > 0 || !is_known).then(|| format!("{bound}{count} unfinished jobs{dying}"))
+    (count > 0 || !is_known).then(|| Unfinished { count, dying: sum(|jobs| jobs.dying), is_known })
 }
 
 pub fn of_replaced_jobs(queue: &str, topic: &str) -> String {

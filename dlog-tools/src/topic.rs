@@ -10,6 +10,7 @@ mod trim;
 use super::each::{self, each};
 use super::{confirm, queue_losses};
 use anyhow::Context;
+use dlog_client::{Admin, TopicId};
 use dlog_client::{Client, NewTopic};
 use dlog_core::limits::{PARTITIONS_PER_TOPIC_MAX, REPLICAS_PER_PARTITION_MAX};
 use dlog_core::text::escape;
@@ -224,7 +225,13 @@ fn delete(args: DeleteArgs) -> anyhow::Result<Exit> {
             let client = args.client.connect().await?;
             let queues = queue_losses::Queues::find(&client).await;
             each(&args.names, async |name| {
-                delete_now(&client, name.as_str(), args.dry_run, queues.of_deletion(&client, name.as_str()).await).await
+                delete_now(
+                    &client.admin(),
+                    name.as_str(),
+                    args.dry_run,
+                    queues.of_deletion(&client, name.as_str()).await,
+                )
+                .await
             })
             .await
         });
@@ -248,14 +255,13 @@ async fn ask_and_delete(client: &Client, name: &str) -> anyhow::Result<()> {
         plan.partitions
     ));
     confirm::typed(name, &format!("topic {name}")).await?;
-    delete_now(client, name, false, Vec::new()).await
+    delete_now(&client.admin().only_topic(TopicId(plan.topic_id)), name, false, Vec::new()).await
 }
 
 /// Prints the `warnings` only if the cluster agrees.
-async fn delete_now(client: &Client, name: &str, dry_run: bool, warnings: Vec<String>) -> anyhow::Result<()> {
-    let answer = client.admin().delete_topic(name, dry_run).await;
-    let answer =
-        similar::explain(&client.admin(), name, answer).await.with_context(|| format!("can't delete topic {name}"))?;
+async fn delete_now(admin: &Admin, name: &str, dry_run: bool, warnings: Vec<String>) -> anyhow::Result<()> {
+    let answer = admin.delete_topic(name, dry_run).await;
+    let answer = similar::explain(admin, name, answer).await.with_context(|| format!("can't delete topic {name}"))?;
     warnings.into_iter().for_each(out::note);
     let (id, partitions) = (answer.topic_id, answer.partitions);
     if dry_run {

@@ -108,8 +108,16 @@ async fn abort(args: AbortArgs) -> anyhow::Result<Exit> {
         return Ok(Exit::Done);
     }
     if !args.confirm.yes {
+        let described = std::time::Instant::now();
         out::note(show::describe_text(&found).trim_end());
         confirm::agreed(&format!("Abort transaction {shown}? Readers will never get its records.")).await?;
+        let waited = described.elapsed();
+        let now = admin.describe_transaction(id).await.map_err(|error| explain(error, "abort", id))?;
+        // A producer can keep its epoch from one transaction to the next, so their ages must tell them apart.
+        let is_younger = now.age_ms.is_some_and(|age| u128::from(age) < waited.as_millis());
+        if now.state() == TransactionState::Open && (now.producer != found.producer || is_younger) {
+            return Err(confirm::outdated(&format!("that transaction has ended, and {shown} has begun another")));
+        }
     }
     let aborted = admin.abort_transaction(id).await.map_err(|error| explain(error, "abort", id))?;
     out::note(result_text(&aborted));

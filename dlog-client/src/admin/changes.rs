@@ -9,6 +9,7 @@ use crate::connection::Connection;
 use crate::error::Error;
 use bytes::Bytes;
 use dlog_core::TopicId;
+use dlog_core::{ErrorCode, ErrorDetail, Stage};
 use dlog_protocol::{TopicRef, services, v1};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -119,8 +120,15 @@ impl Admin {
     /// The id of the topic that has this name now, from the cluster and not from the client's
     /// cache.
     pub(super) async fn topic_now(&self, name: &str) -> Result<TopicId, Error> {
-        let name = topic_name(name)?;
-        Ok(self.client.refresh(&name, false, Instant::now(), self.client.deadline()).await?.id)
+        let id = self.client.refresh(&topic_name(name)?, false, Instant::now(), self.client.deadline()).await?.id;
+        self.check_topic_id(name, id)?;
+        Ok(id)
+    }
+
+    pub(super) fn check_topic_id(&self, name: &str, id: TopicId) -> Result<(), Error> {
+        let Some(meant) = self.only_topic.filter(|meant| *meant != id) else { return Ok(()) };
+        let text = format!("topic {name} with id {meant} was deleted, and the new topic of that name was not changed");
+        Err(ErrorDetail::rejected(ErrorCode::UnknownTopic, Stage::Client, text).into())
     }
 }
 

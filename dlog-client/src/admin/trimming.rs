@@ -27,6 +27,7 @@ impl Admin {
     pub async fn trim(&self, name: &str, to: &BTreeMap<u32, Offset>) -> Result<BTreeMap<u32, Offset>, Error> {
         let deadline = self.client.deadline();
         let topic = self.client.refresh(&topic_name(name)?, false, Instant::now(), deadline).await?;
+        self.check_topic_id(name, topic.id)?;
         each_partition(&topic, to.keys().copied().collect(), |partition| {
             let (client, topic, to) = (self.client.clone(), Arc::clone(&topic), to[&partition.0]);
             async move { client.trim(&topic, partition, to, deadline).await }

@@ -6,7 +6,7 @@ use super::letters::{Kind, Pass};
 use super::partitions::Partitions;
 use super::ranges::{Offsets, inside, pair};
 use super::records::Records;
-use super::{Known, length};
+use super::{Known, Plan, length};
 use dlog_client::v1::{DeadJobsChange, JobRange, JobState, LetterChange, LetterRange};
 use dlog_client::{Client, Error};
 use serde::Serialize;
@@ -18,6 +18,8 @@ pub struct Change<'a> {
     pub queue: &'a str,
     /// The places of jobs, or of their letters. `None` stands for all dead jobs.
     pub jobs: Option<&'a [Name]>,
+    /// With the plan of a dry run, jobs that have died since stay as they are.
+    pub plan: Option<&'a Plan>,
     pub discards: bool,
     pub is_dry_run: bool,
     /// Whether a letter may go back to a compacted topic.
@@ -55,8 +57,9 @@ fn sum(ranges: &[LetterRange]) -> u64 {
 }
 
 impl Change<'_> {
-    /// After an error, `report` has what was done, and the change can be repeated.
-    pub async fn run(&self, report: &mut Report) -> Result<(), Error> {
+    /// Returns the jobs that it has looked at. After an error, `report` has what was done, and the change
+    /// can be repeated.
+    pub async fn run(&self, report: &mut Report) -> Result<Plan, Error> {
         report.dry_run = self.is_dry_run;
         let mut known = Known::find(&self.client.admin(), self.queue, JobState::Dead, u64::MAX).await?;
         if let Some(names) = self.jobs {
@@ -66,10 +69,16 @@ impl Change<'_> {
                 .problems
                 .push(format!("{} jobs are left out, since this login may not see their topics", known.hidden));
         }
+        if let Some(plan) = self.plan {
+            plan.restrict(&mut known);
+        }
         // This comes before any change, so that the letters of jobs that die again are left alone.
         let mut partitions = Partitions::default();
         let to_retry = known.ranges().chain(&known.counted).filter(|_| !self.discards);
         partitions.ask(self.client, to_retry.chain(&known.unread).collect()).await;
+        let failure_of_unread = partitions.remove_failed(&mut known.unread);
+        known.unread = known.unread.iter().flat_map(|letters| inside(partitions.written.divide(letters))).collect();
+        let plan = Plan::of(&known);
         let mut gone = Vec::new();
         if self.discards {
             self.discard(&mut known, report).await?;
@@ -77,17 +86,16 @@ impl Change<'_> {
             gone = self.retry(&mut known, &partitions, report).await?;
             partitions.ask(self.client, gone.iter().collect()).await;
         }
-        let failures = [&mut gone, &mut known.counted, &mut known.unread].map(|it| partitions.remove_failed(it));
-        let failure = failures.into_iter().flatten().next();
+        let failures = [&mut gone, &mut known.counted].map(|it| partitions.remove_failed(it));
+        let failure = failures.into_iter().flatten().next().or(failure_of_unread);
         report.problems.extend(failure.iter().map(|error| format!("dead letters are left out: {error}")));
-        let unread = known.unread.iter().flat_map(|letters| inside(partitions.written.divide(letters))).collect();
 
         let mut pass = Pass::new(self, known.old_topic, report);
         pass.send(gone, Kind::Remembered).await?;
         pass.send(known.counted, Kind::Counted).await?;
-        pass.send(unread, Kind::Unread).await?;
+        pass.send(known.unread, Kind::Unread).await?;
         pass.finish().await;
-        Ok(())
+        Ok(plan)
     }
 
     async fn apply(

@@ -7,6 +7,7 @@ use dlog_client::{Admin, Error, ErrorCode};
 use dlog_core::text::escape;
 use dlog_core::{ErrorDetail, Stage};
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 /// One partition's committed offset, and its new one.
 pub struct Move {
@@ -14,6 +15,19 @@ pub struct Move {
     pub after: GroupPosition,
     /// The most finished jobs that a queue gets again.
     pub redelivered: u64,
+    /// The offsets that the partition has, with its end.
+    existing: RangeInclusive<u64>,
+    jobs: Option<QueuePartition>,
+}
+
+impl Move {
+    /// Chooses the new offset, within the existing records.
+    pub fn move_to(&mut self, offset: u64) {
+        let offset = offset.clamp(*self.existing.start(), *self.existing.end());
+        self.after.offset = offset;
+        self.redelivered =
+            self.jobs.as_ref().filter(|it| offset <= it.start.0).map_or(0, |it| finished_from(it, offset));
+    }
 }
 
 /// The most finished jobs from an offset on, which must be at or before the queue's start. Retries that are due can't
@@ -43,15 +57,15 @@ pub async fn plan(admin: &Admin, group: &str, topic: &str, partitions: &[u32], t
     let known = before.positions.into_iter().filter_map(|lag| lag.position).filter(|at| at.topic == topic);
     let known = BTreeMap::from_iter(known.map(|at| (at.partition, at.offset)));
     let moves = marks.iter().map(|marks| {
-        let after = GroupPosition {
-            topic: topic.into(),
-            partition: marks.partition,
-            offset: offset(to, marks),
-            metadata: String::new(),
+        let mut one = Move {
+            before: known.get(&marks.partition).copied(),
+            after: GroupPosition { topic: topic.into(), partition: marks.partition, ..GroupPosition::default() },
+            redelivered: 0,
+            existing: marks.log_start..=marks.high_watermark.max(marks.log_start),
+            jobs: jobs.iter().find(|it| it.topic == topic && it.partition == marks.partition).cloned(),
         };
-        let own = jobs.iter().find(|it| it.topic == topic && it.partition == marks.partition);
-        let redelivered = own.filter(|it| after.offset <= it.start.0).map_or(0, |it| finished_from(it, after.offset));
-        Move { before: known.get(&marks.partition).copied(), after, redelivered }
+        one.move_to(offset(to, marks));
+        one
     });
     Ok(moves.collect())
 }

@@ -134,6 +134,7 @@ pub fn seek_group(call: Operation) -> Operation {
             required_text("topic", "The name of the topic", "orders"),
             required_text("to", "earliest, latest, an offset, -N for the last N records, or @TIME", "earliest"),
             number("partition", 0, None, "Only this partition"),
+            switch("planned", "The body is the answer of a dry run, and the group gets exactly its offsets"),
         ])
         .returns::<crate::seek::SeekJson>()
 }
@@ -176,16 +177,22 @@ pub fn describe_topic(call: Operation) -> Operation {
     call.summary("One topic with settings and partitions").returns::<TopicJson>()
 }
 
+fn topic_id() -> utoipa::openapi::path::Parameter {
+    number("id", 1, None, "Fail with 404 unless the topic still has this id")
+}
+
 pub fn alter_topic(mut call: Operation) -> Operation {
     let altered = call.inline::<AlteredTopicJson>();
     call.summary("Change settings, and with the key `replicas` the number of replicas")
-        .common([dry_run()])
+        .common([dry_run(), topic_id()])
         .accepts::<NewSettingsJson>()
         .response("200", success(JSON, altered))
 }
 
 pub fn delete_topic(call: Operation) -> Operation {
-    call.summary("Delete a topic and its records permanently").common([dry_run()]).returns::<TopicChangeJson>()
+    call.summary("Delete a topic and its records permanently")
+        .common([dry_run(), topic_id()])
+        .returns::<TopicChangeJson>()
 }
 
 pub fn list_partitions(call: Operation) -> Operation {

@@ -39,7 +39,8 @@ pub fn all(context: &NodeContext) -> Vec<Config> {
         documentation: Some(why.to_owned()),
     };
     let millis = context.config().kafka_members.heartbeat_interval.as_millis().to_string();
-    let heartbeat = ("consumer.heartbeat.interval.ms", &*millis, "all groups have the nodes' --kafka-heartbeat-interval");
+    let heartbeat =
+        ("consumer.heartbeat.interval.ms", &*millis, "all groups have the nodes' --kafka-heartbeat-interval");
     OF_KAFKA.into_iter().chain([heartbeat]).map(config).collect()
 }
 

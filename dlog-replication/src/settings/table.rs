@@ -157,7 +157,16 @@ pub(super) fn effective_names() -> String {
 }
 
 const fn new(name: &'static str, values: Values) -> Setting {
-    Setting { name, kafka_name: name, broker_name: None, values, ignored: None, is_hidden: false, field: None, is_of_kafka_4_4: false }
+    Setting {
+        name,
+        kafka_name: name,
+        broker_name: None,
+        values,
+        ignored: None,
+        is_hidden: false,
+        field: None,
+        is_of_kafka_4_4: false,
+    }
 }
 
 const fn number(name: &'static str, unit: Unit, range: (i64, i64), default: i64) -> Setting {

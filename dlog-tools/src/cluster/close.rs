@@ -25,6 +25,7 @@ pub struct CloseArgs {
 /// Also `unsafe_refused` if a node can't enforce authentication.
 pub async fn close(args: CloseArgs) -> anyhow::Result<Exit> {
     let all = access::describe(&args.change.client).await?;
+    let shown = logins(&all);
     out::print(&plan(all))?;
     let change = ChangeAccessRequest { closed: Some(true), ..ChangeAccessRequest::default() };
     if !args.confirm.yes && !args.change.dry_run {
@@ -36,8 +37,17 @@ pub async fn close(args: CloseArgs) -> anyhow::Result<Exit> {
             ));
         }
         confirm::agreed("Do you recognize all these users, and should all other clients be rejected?").await?;
+        if logins(&access::describe(&args.change.client).await?) != shown {
+            return Err(confirm::outdated("the users, their grants or their secrets have changed"));
+        }
     }
     args.change.apply(change).await
+}
+
+/// What decides who has access.
+fn logins(all: &DescribeAccessResponse) -> impl PartialEq + use<> {
+    let tokens = Vec::from_iter(all.tokens.iter().map(|token| token.id.clone()));
+    (all.users.clone(), all.grants.clone(), all.passwords.clone(), tokens)
 }
 
 /// Turns authentication off. Asks only on a terminal, because this is how to recover from an

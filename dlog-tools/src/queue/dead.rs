@@ -138,14 +138,17 @@ async fn change(args: &DeadArgs, discards: bool, overwrites: bool, asks: bool) -
     let cannot = || format!("can't {} the dead jobs of queue {shown}", if discards { "discard" } else { "retry" });
     let client = &args.client.connect().await?;
     let (jobs, stopped) = (Some(&args.jobs[..]).filter(|jobs| !jobs.is_empty()), || is_stopped.load(Ordering::Relaxed));
-    let change = Change { client, queue, jobs, discards, is_dry_run: args.dry_run, overwrites, is_stopped: &stopped };
+    let is_dry_run = args.dry_run;
+    let change = Change { client, queue, jobs, plan: None, discards, is_dry_run, overwrites, is_stopped: &stopped };
+    let mut plan = None;
     if asks {
-        let mut plan = Report::default();
-        Change { is_dry_run: true, ..change }.run(&mut plan).await.with_context(cannot)?;
-        if plan.count() > 0 {
-            confirm::agreed(&format!("Give up {} dead jobs of queue {shown}?", plan.count())).await?;
+        let mut counted = Report::default();
+        plan = Some(Change { is_dry_run: true, ..change }.run(&mut counted).await.with_context(cannot)?);
+        if counted.count() > 0 {
+            confirm::agreed(&format!("Give up {} dead jobs of queue {shown}?", counted.count())).await?;
         }
     }
+    let change = Change { plan: plan.as_ref(), ..change };
     let (mut interrupts, mut report) = (runtime::Interrupts::listen()?, Report::default());
     // The first signal lets the letters that are on their way be settled.
     let second_signal = async {
@@ -154,7 +157,7 @@ async fn change(args: &DeadArgs, discards: bool, overwrites: bool, asks: bool) -
         interrupts.next().await;
     };
     let result = tokio::select! {
-        result = change.run(&mut report) => result,
+        result = change.run(&mut report) => result.map(drop),
         () = second_signal => Ok(()),
     };
     if result.is_ok() || report.count() > 0 {

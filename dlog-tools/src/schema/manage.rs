@@ -76,10 +76,18 @@ pub fn delete(DeleteArgs { schema, permanent, yes, common }: DeleteArgs) -> anyh
     runtime::run_change("`dlog schema show SUBJECT`", async {
         let session = Session::open(&common).await?;
         if permanent && !yes {
+            let listing = format!("subjects/{}/versions?deleted=true", escaped(&subject));
+            let versions = async || {
+                session.call(Method::GET, &listing, None).await.with_context(|| format!("can't delete {schema}"))
+            };
+            let before = versions().await?;
             out::note(format!(
                 "Records that were written with {schema} may become undecodable. Type its name to confirm:"
             ));
             confirm::typed(&schema, &schema).await?;
+            if versions().await? != before {
+                return Err(confirm::outdated(&format!("the versions of subject {} have changed", escape(&subject))));
+            }
         }
         let deleted =
             session.call(Method::DELETE, &target, None).await.with_context(|| format!("can't delete {schema}"))?;

@@ -99,6 +99,7 @@ async fn alter_one(
     let (admin, dry_run, has_settings) = (client.admin(), args.dry_run, !config.is_empty());
     let before = admin.describe_topic(name).await;
     let before = similar::explain(&admin, name, before).await.with_context(cannot)?;
+    let admin = admin.only_topic(dlog_core::TopicId(before.id));
     tables::warn_of_conversion(client, &before, &config).await;
     let asked = config.clone();
     if let Some(deletion) = DeletionJson::of(&admin, name, &config).await {

@@ -82,6 +82,7 @@ async fn trim_now(args: TrimArgs) -> anyhow::Result<Exit> {
     let client = args.client.connect().await?;
     let name = args.name.as_str();
     let cannot = || format!("can't trim topic {name}");
+    let id = similar::explain(&client.admin(), name, client.admin().topic_id(name).await).await.with_context(cannot)?;
     let cuts = cuts(&client, &args).await.with_context(cannot)?;
     let records: u64 = cuts.iter().map(|cut| cut.records).sum();
     if cuts.is_empty() {
@@ -111,7 +112,7 @@ async fn trim_now(args: TrimArgs) -> anyhow::Result<Exit> {
         confirm::typed(name, &format!("{what} of topic {name}")).await?;
     }
     let places = cuts.iter().map(|cut| (cut.partition, Offset(cut.to))).collect();
-    client.admin().trim(name, &places).await.with_context(cannot)?;
+    client.admin().only_topic(id).trim(name, &places).await.with_context(cannot)?;
     out::note(format!("trimmed topic {name}: {what} were deleted"));
     Ok(Exit::Done)
 }
@@ -125,8 +126,7 @@ async fn cuts(client: &Client, args: &TrimArgs) -> anyhow::Result<Vec<Cut>> {
     let to = args.to.unwrap_or(From::Latest);
     let query = to.start().query();
     let admin = client.admin();
-    let marks = admin.offsets(args.name.as_str(), &args.partition, query).await;
-    let mut marks = similar::explain(&admin, args.name.as_str(), marks).await?;
+    let mut marks = admin.offsets(args.name.as_str(), &args.partition, query).await?;
     // The markers of a commit that was just acknowledged may still be on their way.
     let (mut open, until) = (HeldBack::default(), if let From::Offset(offset) = to { Some(offset) } else { None });
     marks.iter().for_each(|marks| open.note(marks, until));

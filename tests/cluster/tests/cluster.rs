@@ -52,6 +52,7 @@ mod old_directories;
 mod places;
 mod produce_input;
 mod put_back;
+mod questions;
 mod queues;
 mod quiet;
 mod recovery;

@@ -75,6 +75,12 @@ class Queues(InBrowser):
         self.see(f"{self.page}/queues/mail", "queue", "no such mailbox")
         browser.press("Discard all")
         browser.expect("gives up 5 jobs")
+        self.dlog("produce mails", stdin=b"one more\n")
+        self.reject(2, "during the question")
+        browser.press("Discard")
+        browser.expect("Discarded 5 jobs", "during the question")
+        browser.press("Discard all")
+        browser.expect("gives up 2 jobs")
         browser.press("Discard")
         browser.expect("No job is dead")
 

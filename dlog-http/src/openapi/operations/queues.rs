@@ -79,7 +79,12 @@ pub fn list_jobs(call: Operation) -> Operation {
 
 fn changes_dead_jobs(call: Operation, summary: &'static str) -> Operation {
     let job = query("job", "TOPIC:PARTITION:OFFSET of a dead job, or of its letter", Array::new(string()));
-    call.summary(summary).common([dry_run(), switch("all", "All dead jobs, in place of job"), job]).returns::<Report>()
+    let planned = switch(
+        "planned",
+        "A dry run also answers with a plan. Otherwise that answer is the body, and only its jobs are changed",
+    );
+    let all = switch("all", "All dead jobs, in place of job");
+    call.summary(summary).common([dry_run(), all, job, planned]).returns::<Report>()
 }
 
 pub fn retry_jobs(call: Operation) -> Operation {

@@ -252,7 +252,11 @@ impl QueueApi {
 }
 
 /// Checks the settings in a client's request, and notes who sets them.
-pub(super) fn check_settings(catalogue: &Catalogue, caller: &Caller, request: &mut ConfigureQueueRequest) -> Result<(), ErrorDetail> {
+pub(super) fn check_settings(
+    catalogue: &Catalogue,
+    caller: &Caller,
+    request: &mut ConfigureQueueRequest,
+) -> Result<(), ErrorDetail> {
     if let Some(name) = request.defaults.iter().find(|name| !settings::is_known(name)) {
         return Err(invalid_argument(format!("a queue has no setting {name:.80}")));
     }
