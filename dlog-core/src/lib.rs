@@ -41,6 +41,7 @@ pub mod partitioner;
 pub mod queue;
 pub mod record;
 pub mod recovery_gaps;
+pub mod registry;
 mod size_class;
 mod snappy;
 pub mod table;

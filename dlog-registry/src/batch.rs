@@ -7,6 +7,7 @@
 
 use crate::error::{Code, Result};
 use dlog_client::{ClusterId, Header, Offset, Record, TimestampMs, TopicId};
+use dlog_core::registry::PLACE_HEADER;
 use dlog_format::cli::runtime::random;
 use dlog_format::schemas::Registered;
 use dlog_format::schemas::topic::{FLOOR, Key, State};
@@ -14,8 +15,6 @@ use dlog_schema::Kind;
 use serde_json::{Value, json};
 use std::ops::RangeInclusive;
 
-/// It has the cluster, the topic's id, its log start, and the record's offset.
-const PLACE_HEADER: &str = "dlog.registry";
 /// Version 0.6 wrote only this header, and takes a record without it for another registry's.
 const OLD_HEADER: &str = "dlog.schema.add";
 /// The number is random, so that two restores of one backup go on at different ids.

@@ -9,7 +9,7 @@ pub use registration::{Added, Options, unsupported_in};
 
 use crate::error::{Code, Result};
 use crate::parser::{Outcome, Parser, Prepared, Task};
-use crate::settings::Rules;
+use crate::settings::{self, IMPORT, Rules};
 use crate::subject;
 use dlog_core::limits::MIB;
 use dlog_format::schemas::topic::{State, View};
@@ -112,7 +112,8 @@ impl Candidate {
     fn batch(&mut self, state: &State, all: Vec<Work>) -> Result<(Vec<Work>, Vec<Task>)> {
         let (schema, Rules { level, policy, validates, .. }) = self.basis.insert(self.basis_in(state)?).clone();
         let (mut work, mut bytes) = (Vec::new(), 0);
-        let mut tasks = vec![Task::Prepare { schema, validates: validates && self.validates }];
+        let is_import = self.imported_id(state).is_some();
+        let mut tasks = vec![Task::Prepare { schema, validates: validates && self.validates, is_import }];
         for next in all.into_iter().take(BATCH_TASKS_MAX) {
             let (Work::Fingerprint(version) | Work::Compare(version)) = &next;
             let old = match state.resolve(version) {
@@ -131,6 +132,11 @@ impl Candidate {
             work.push(next);
         }
         Ok((work, tasks))
+    }
+
+    /// The id that it asks for, if its subject's mode allows that.
+    fn imported_id(&self, state: &State) -> Option<u32> {
+        self.sent.id.filter(|_| settings::mode(state, Some(&self.subject)) == IMPORT)
     }
 
     fn note(&mut self, work: Vec<Work>, outcomes: Vec<Outcome>) -> Result<()> {
@@ -200,7 +206,10 @@ impl Candidate {
 
     /// Refuses what only an existing version may have.
     pub fn check_new(&self, state: &State) -> Result<()> {
-        if let Some(flaw) = self.prepared.as_ref().and_then(|prepared| prepared.flaw.as_ref()) {
+        let flaw = self.prepared.as_ref().and_then(|prepared| prepared.flaw.as_ref());
+        // Earlier versions and other registries have taken more, and their producers must go on.
+        let is_stored = || state.versions_of(&self.subject).any(|old| old.is_identical(&self.pinned));
+        if let Some(flaw) = flaw.filter(|_| !is_stored()) {
             let is_optional = self.sent.kind() == Ok(Kind::Avro);
             let hint = if is_optional { "; the config validateNewSchemas=false allows that" } else { "" };
             return Code::InvalidSchema.refuse(format!("{flaw}{hint}"));

@@ -14,6 +14,8 @@ pub enum Task {
     Prepare {
         schema: Schema,
         validates: bool,
+        /// An import keeps the spelling from which its GUID was made.
+        is_import: bool,
     },
     Fingerprint(Schema),
     /// `backward` asks whether the prepared schema reads the data of `old`, and `forward` the opposite.
@@ -45,6 +47,8 @@ pub struct Prepared {
     pub fingerprint: Fingerprint,
     /// What to store, if that isn't the text that was sent.
     pub text: Option<String>,
+    /// Whether that is because only Java parses the text that was sent.
+    pub is_respelled: bool,
     /// Why it can't be a new version, although its records could be read.
     pub flaw: Option<String>,
 }
@@ -73,7 +77,7 @@ pub fn outcomes(tasks: Vec<Task>) -> impl Iterator<Item = Outcome> {
     let mut prepared = None;
     tasks.into_iter().map(move |task| {
         let outcome = match task {
-            Task::Prepare { schema, validates } => prepare(&schema, validates, &mut prepared),
+            Task::Prepare { schema, validates, is_import } => prepare(schema, validates, is_import, &mut prepared),
             Task::Fingerprint(schema) => schema.fingerprint().map(Outcome::Fingerprint).map_err(text),
             Task::Serialize(schema) => schema.serialized().map(|it| Outcome::Serialized(it.into_owned())).map_err(text),
             Task::Compare { old, backward, forward, policy } => match &prepared {
@@ -98,17 +102,17 @@ fn compile(schema: &Schema) -> Attempt<Codec> {
     })
 }
 
-fn prepare(schema: &Schema, validates: bool, prepared: &mut Option<Codec>) -> Attempt<Outcome> {
-    let codec = prepared.insert(compile(schema)?);
-    let flaw = validates.then(|| codec.check_new().err().map(text)).flatten();
+fn prepare(mut schema: Schema, validates: bool, is_import: bool, prepared: &mut Option<Codec>) -> Attempt<Outcome> {
+    let codec = prepared.insert(compile(&schema)?);
+    let flaw = validates.then(|| codec.check_new(&schema).err().map(text)).flatten();
+    let standard = if is_import { None } else { schema.standard_text().map_err(text)? };
+    let is_respelled = standard.is_some();
+    schema.text = standard.unwrap_or(schema.text);
     let portable = schema.portable_text().map_err(text)?;
     dlog_schema::limits::check_schema(schema.bytes() - schema.text.len() + portable.len(), 0).map_err(text)?;
     let fingerprint = schema.fingerprint().map_err(text)?;
-    Ok(Outcome::Prepared(Prepared {
-        fingerprint,
-        text: (portable != schema.text).then(|| portable.into_owned()),
-        flaw,
-    }))
+    let text = (is_respelled || portable != schema.text).then(|| portable.into_owned());
+    Ok(Outcome::Prepared(Prepared { fingerprint, text, is_respelled, flaw }))
 }
 
 fn compare(new: &Codec, old: &Schema, [backward, forward]: [bool; 2], policy: JsonPolicy) -> Attempt<Outcome> {

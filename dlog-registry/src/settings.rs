@@ -140,6 +140,8 @@ pub fn checked_config(request: &Config) -> Result<Config> {
     for (name, value) in request.iter().filter(|(_, value)| !value.is_null()) {
         let text = value.as_str().unwrap_or_default().to_ascii_uppercase();
         let (name, value) = match name.as_str() {
+            // Go's client sends the old level back under this name, beside the new one.
+            LEVEL if request.get("compatibility").is_some_and(|level| !level.is_null()) => continue,
             "compatibility" | LEVEL => match text.parse::<Level>() {
                 Ok(_) => ("compatibility", json!(text)),
                 Err(why) => return Code::InvalidLevel.refuse(why),

@@ -8,10 +8,12 @@ mod logical;
 mod parse;
 mod resolve;
 mod spelling;
+mod validity;
 
 pub use decode::decode;
 pub use encode::encode;
 pub use spelling::{canonical, without_comments};
+pub use validity::judge;
 
 use crate::times::Temporal;
 use crate::{FieldType, Forms, TopField};

@@ -208,20 +208,22 @@ impl Codec {
     }
 
     /// Checks what a registry asks of a new schema, although its records could be read without.
+    /// `schema` is what this was compiled from.
     ///
     /// # Errors
-    /// For an invalid name, default or keyword, and for a missing import.
-    pub fn check_new(&self) -> Result<()> {
-        match &self.0 {
-            Compiled::Avro(avro) => avro.check_new(),
+    /// For what other clients can't parse, an invalid name, default or keyword, and a missing import.
+    pub fn check_new(&self, schema: &Schema) -> Result<()> {
+        let flaw = match &self.0 {
+            Compiled::Avro(_) => avro::judge(schema, true).map(|found| found.unparsable.or(found.invalid))?,
             Compiled::Protobuf(file) => match file.missing.first() {
                 Some(name) => {
-                    Err(Error::new(format!("the schema imports {name:.200}, which is none of its references")))
+                    return Err(Error::new(format!("the schema imports {name:.200}, which is none of its references")));
                 }
-                None => Ok(()),
+                None => file.unparsable.clone(),
             },
-            Compiled::Json(schema) => json::Validator::new(schema).map(drop),
-        }
+            Compiled::Json(_) => return json::Validator::new(schema).map(drop),
+        };
+        flaw.map_or(Ok(()), |why| Err(spelling::invalid(why)))
     }
 
     /// Writes records with this id. `message` is by default the first.

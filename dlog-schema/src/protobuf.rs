@@ -15,6 +15,7 @@ mod print;
 mod reflected;
 mod resolve;
 mod spelling;
+mod validity;
 mod wire;
 
 pub use files::missing_imports;
@@ -43,6 +44,8 @@ pub struct Protobuf {
     /// The imports that weren't found, and that no field needs.
     pub missing: Vec<String>,
     pub conflict: Option<String>,
+    /// Why other clients can't load it, or one of its imports.
+    pub unparsable: Option<String>,
 }
 
 #[derive(Clone, Default)]

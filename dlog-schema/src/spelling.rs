@@ -7,6 +7,9 @@ use serde_json::Value;
 use sha2::{Digest, Sha256};
 use std::borrow::Cow;
 
+/// It is hashed with a text that some client can't parse, so that this never stands for one that all can.
+pub(crate) const UNPARSABLE: &str = "\0unparsable";
+
 /// It is equal for all spellings of a schema. Another version of dlog may compute another one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fingerprint {
@@ -25,7 +28,11 @@ impl Schema {
     pub fn fingerprint(&self) -> Result<Fingerprint> {
         limits::check_schema(self.bytes(), self.references.len())?;
         let (text, indexes) = match self.kind {
-            Kind::Avro => (canonical_json(avro::canonical(self).map_err(invalid)?), None),
+            Kind::Avro => {
+                let found = avro::judge(self, false).map_err(invalid)?;
+                let mark = if found.unparsable.or(found.standard_text).is_some() { UNPARSABLE } else { "" };
+                (canonical_json(avro::canonical(self).map_err(invalid)?) + mark, None)
+            }
             Kind::Json => (canonical_json(nesting::parse_schema(&self.text).map_err(invalid)?), None),
             Kind::Protobuf => protobuf::canonical(self).map_err(invalid)?,
         };
@@ -52,6 +59,18 @@ impl Schema {
         })
     }
 
+    /// The same Avro for all clients, if only Java parses this text. Its registry respells it so too.
+    ///
+    /// # Errors
+    /// If the text is no JSON.
+    pub fn standard_text(&self) -> Result<Option<String>> {
+        if self.kind != Kind::Avro {
+            return Ok(None);
+        }
+        let found = avro::judge(self, false).map_err(invalid)?;
+        Ok(found.standard_text.filter(|_| found.unparsable.is_none()))
+    }
+
     /// The imports of a `.proto` file that are neither its references nor built in.
     pub fn missing_imports(&self) -> Vec<String> {
         if self.kind == Kind::Protobuf { protobuf::missing_imports(self) } else { Vec::new() }
@@ -69,7 +88,7 @@ impl Schema {
     }
 }
 
-fn invalid(why: Error) -> Error {
+pub(crate) fn invalid(why: impl ToString) -> Error {
     Error::new(format!("the schema is invalid: {:.500}", why.to_string()))
 }
 

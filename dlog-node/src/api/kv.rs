@@ -1,6 +1,7 @@
 //! Reads a table from the index of this node's replica.
 
 mod append_if;
+mod registry_audit;
 
 pub use append_if::append_if;
 

@@ -240,14 +240,23 @@ pub async fn compatibility(call: &Call<'_>, subject: &str, version: Option<&str>
         let versions = match version {
             None => candidate.predecessors(state),
             Some(None) => Vec::from_iter(subject::version(state, &subject, None, false)),
-            Some(number) => vec![subject::version(state, &subject, number, false)?],
+            // Confluent's registry has this code also if the whole subject is missing.
+            Some(number) => vec![
+                subject::version(state, &subject, number, false)
+                    .map_err(|missing| Code::NoSuchVersion.refusal(missing.message))?,
+            ],
         };
         match candidate.differences(state, &versions) {
             Step::Done(differences) => candidate.check_new(state).and(differences).map(Step::Done),
             Step::Parse(work) => Ok(Step::Parse(work)),
         }
     };
-    let messages = Candidate::new(subject.clone(), sent, true)?.answer(&*call.registry.parser, &view, check).await?;
+    let checked =
+        async { Candidate::new(subject.clone(), sent, true)?.answer(&*call.registry.parser, &view, check).await };
+    let messages = match checked.await {
+        Err(refusal) if refusal.code == Code::InvalidSchema && call.switch("verbose") => vec![refusal.message],
+        messages => messages?,
+    };
     let mut json = json!({"is_compatible": messages.is_empty()});
     if call.switch("verbose") {
         json["messages"] = messages.into();

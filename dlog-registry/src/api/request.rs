@@ -53,9 +53,10 @@ struct SchemaBody<'a> {
     schema_tags_to_remove: Option<Vec<IgnoredAny>>,
 }
 
-/// The members of a registration that only an import reads.
+/// The members of a registration that are no part of its schema.
 #[derive(Deserialize)]
-struct Exported {
+struct OptionsBody {
+    version: Option<i32>,
     guid: Option<String>,
     deleted: Option<bool>,
 }
@@ -149,11 +150,12 @@ impl<'a> Call<'a> {
     }
 
     pub fn options(&self) -> Result<Options> {
-        let exported: Exported = serde_json::from_slice(self.body).map_err(malformed)?;
+        let body: OptionsBody = serde_json::from_slice(self.body).map_err(malformed)?;
         Ok(Options {
             is_loose: self.switch("normalize"),
-            guid: exported.guid.as_deref().and_then(guid),
-            is_deleted: exported.deleted == Some(true),
+            must_be_newest: body.version == Some(-1),
+            guid: body.guid.as_deref().and_then(guid),
+            is_deleted: body.deleted == Some(true),
             ..Options::default()
         })
     }
@@ -171,7 +173,7 @@ impl<'a> Call<'a> {
         }
         let [metadata, rules] =
             [body.metadata, body.rule_set].map(|it| it.map(|raw| tree::<Value>(raw.get().as_bytes())));
-        // Java sends -1 and 0 for none.
+        // Java sends the id -1 and the version 0 for none.
         let [id, version] = [body.id, body.version].map(|number| number.filter(|number| *number > 0));
         let members = json!({
             "id": id,

@@ -42,9 +42,12 @@ impl Candidate {
 
     /// A version of any subject whose id it can share.
     pub(super) fn anywhere<'a>(&self, state: &'a State) -> Found<'a> {
+        // A stored copy of a text that only Java parses must not spread to other subjects.
+        let is_respelled = self.prepared.as_ref().is_some_and(|prepared| prepared.is_respelled);
         let is_plain = |old: &Registered| old.metadata().is_none() && old.rule_set().is_none();
         let fits = |old: &&Arc<Registered>| {
-            self.has_references_of(old) && is_plain(old) && subject::context_of(old) == DEFAULT_CONTEXT
+            let is_draft = is_respelled && old.is_identical(&self.pinned);
+            self.has_references_of(old) && is_plain(old) && subject::context_of(old) == DEFAULT_CONTEXT && !is_draft
         };
         match self.among(state.versions().filter(fits).collect(), false) {
             // Two registries that have raced can leave two schemas with one id.

@@ -24,6 +24,8 @@ pub struct Options {
     pub is_lenient: bool,
     /// See [`Candidate::in_subject`].
     pub(crate) is_loose: bool,
+    /// Whether a schema that is an older version already becomes the newest one too.
+    pub(crate) must_be_newest: bool,
     /// The GUID that an imported version had.
     pub(crate) guid: Option<u128>,
     /// Whether an imported version was softly deleted.
@@ -108,12 +110,13 @@ impl Candidate {
             subject::check_writable(FLOOR)?;
         }
         let is_importing = settings::mode(state, Some(&self.subject)) == IMPORT;
-        if let Some(id) = self.sent.id.filter(|_| is_importing) {
+        if let Some(id) = self.imported_id(state) {
             return self.import(state, id, options);
         }
+        let newest = || state.versions_of(&self.subject).rfind(|it| !it.is_deleted())?.version;
+        let version = if options.must_be_newest { newest() } else { self.sent.version };
         let is_asked_for = |old: &&Arc<Registered>| {
-            self.sent.id.is_none_or(|id| old.id == Some(id))
-                && self.sent.version.is_none_or(|it| old.version == Some(it))
+            self.sent.id.is_none_or(|id| old.id == Some(id)) && version.is_none_or(|it| old.version == Some(it))
         };
         // Usually the schema is new, so one batch of the parser gets all that this needs.
         let mut work = match self.in_subject(state, false, options.is_loose) {

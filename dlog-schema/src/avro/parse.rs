@@ -1,7 +1,7 @@
 //! Compiles the JSON of an Avro schema. It refuses only what leaves the data's layout open, since
 //! registries hold schemas with invalid names and defaults, and their records must stay readable.
 
-use super::{Avro, Entry, Field, Id, Type, Width, encode, logical};
+use super::{Avro, Entry, Field, Id, Type, Width, logical};
 use crate::error::{Error, Result};
 use crate::{FieldType, Schema, limits, nesting, short_name};
 use serde_json::Value;
@@ -35,30 +35,6 @@ impl Avro {
             root = parser.parse(&nesting::parse_schema(&super::without_comments(text)).map_err(invalid)?, "")?;
         }
         Ok(Avro { types: parser.types, root, conflict: parser.conflict })
-    }
-
-    pub fn check_new(&self) -> Result<()> {
-        let check = |name: &str| {
-            let is_word = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
-            if is_word && name.starts_with(|first: char| !first.is_ascii_digit()) {
-                return Ok(());
-            }
-            Err(invalid(format!("{name:?} is no name in Avro; use letters, _, and digits after the first")))
-        };
-        for entry in &self.types {
-            entry.name.split('.').try_for_each(check)?;
-            if let Type::Enum(symbols, _) = &entry.plain {
-                symbols.iter().try_for_each(|symbol| check(symbol))?;
-            }
-            let Type::Record(fields, _) = &entry.plain else { continue };
-            for field in fields {
-                check(&field.name)?;
-                if field.default.is_some() && encode::default_of(self, field).is_none() {
-                    return Err(invalid(format!("the default of {} doesn't fit its type", field.name)));
-                }
-            }
-        }
-        self.conflict.as_ref().map_or(Ok(()), |conflict| Err(invalid(conflict)))
     }
 }
 

@@ -100,11 +100,21 @@ impl Source {
         let text = text.trim_start_matches('\u{feff}');
         let parsed = protox::file::File::from_source(name, text).map_err(|error| {
             let is_edition = crate::without_comments(text).trim_start().starts_with("edition");
-            let why = if is_edition { EDITIONS.to_owned() } else { error.to_string() };
+            let why = if is_edition { EDITIONS.to_owned() } else { with_line(name, &error) };
             Error::new(if name.is_empty() || name == ROOT { why } else { format!("{name}: {why}") })
         })?;
         // The places of its tokens take most of the memory.
         Ok(Source { proto: FileDescriptorProto { source_code_info: None, ..parsed.into() }, encoded: None })
+    }
+}
+
+/// Only the error's debug form has its place, as `NAME:LINE:COLUMN: MESSAGE`.
+fn with_line(name: &str, error: &protox::Error) -> String {
+    let debug = format!("{error:?}");
+    let line = debug.strip_prefix(name).and_then(|rest| rest.trim_start_matches(':').split(':').next());
+    match line.and_then(|line| line.parse::<u32>().ok()) {
+        Some(line) => format!("line {line}: {error}"),
+        None => error.to_string(),
     }
 }
 

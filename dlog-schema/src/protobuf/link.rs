@@ -44,7 +44,8 @@ pub fn link(files: &Files) -> Result<Protobuf> {
         linker.extend((file, &Arc::clone(&linker.table.messages[id].name)), &proto.extension)?;
     }
     linker.table.messages.iter_mut().try_for_each(finish)?;
-    Ok(Protobuf { missing: files.missing.clone(), ..linker.table })
+    let unparsable = files.parsed.iter().find_map(|file| super::validity::unparsable(&file.proto));
+    Ok(Protobuf { missing: files.missing.clone(), unparsable, ..linker.table })
 }
 
 fn visible_from(files: &[File], file: usize) -> BTreeSet<usize> {

@@ -5,6 +5,7 @@ use super::print::{self, Maps};
 use super::reflected::{ROOT, compile, readable};
 use crate::Schema;
 use crate::error::{Error, Result};
+use crate::spelling::UNPARSABLE;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use prost::Message;
 use prost_types::field_descriptor_proto::Type;
@@ -33,7 +34,9 @@ pub fn canonical(schema: &Schema) -> Result<(String, Option<String>)> {
         .map(|is_counted| indexes(&source.proto.message_type, is_counted));
     sort_file(&mut file);
     // A group is printed among the fields, so the text alone doesn't have the order of messages.
-    Ok((print::file(&file, Maps::Short) + &plain, (counted != plain).then_some(counted)))
+    // Sorting would hide that an enum begins with another value than 0.
+    let mark = if super::validity::unparsable(&source.proto).is_some() { UNPARSABLE } else { "" };
+    Ok((print::file(&file, Maps::Short) + &plain + mark, (counted != plain).then_some(counted)))
 }
 
 /// Lists the messages, each with its index among those that count.

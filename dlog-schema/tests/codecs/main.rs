@@ -7,6 +7,7 @@ mod evolution;
 mod json;
 mod protobuf;
 mod spelling;
+mod validity;
 
 use dlog_schema::{Codec, Forms, Frame, Kind, Schema};
 

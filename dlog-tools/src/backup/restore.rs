@@ -12,6 +12,7 @@ mod plan;
 mod queues;
 mod renaming;
 mod report;
+mod schemas;
 mod survey;
 mod tiering;
 
@@ -50,6 +51,10 @@ pub struct RestoreArgs {
     /// Give each record the offset that it had [default: offsets begin at 0, without gaps]
     #[arg(long)]
     keep_offsets: bool,
+    /// Restore records although the cluster's schemas differ from the backup's, so that they may be
+    /// decoded wrongly
+    #[arg(long)]
+    ignore_schemas: bool,
     /// Check every file and show what would be done, without changing anything
     #[arg(long)]
     dry_run: bool,
@@ -149,6 +154,9 @@ impl Restore {
         let (timeout, keeps_offsets) = (self.args.client.timeout(), self.args.keep_offsets);
         let planner =
             Planner { client: self.client.clone(), archive: Arc::clone(&self.archive), timeout, nodes, keeps_offsets };
+        if !self.args.ignore_schemas {
+            schemas::check(&planner, &saved, there.get(schemas::TOPIC).map(|shape| shape.id)).await?;
+        }
         let jobs = Vec::from_iter(saved.into_iter().map(|topic| {
             let name = self.args.new_name.as_ref().map_or_else(|| topic.name.clone(), TopicName::to_string);
             let id = there.get(&name).map(|shape| shape.id);

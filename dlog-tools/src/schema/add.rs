@@ -192,7 +192,10 @@ impl Adding<'_> {
                 Ok(verdict) if verdict["is_compatible"] == true => return Ok(()),
                 Ok(verdict) => {
                     let messages = verdict["messages"].as_array().into_iter().flatten().filter_map(Value::as_str);
-                    bail!("the schema is incompatible: {:.2000}", escape(&Vec::from_iter(messages).join("; ")));
+                    bail!(
+                        "the schema is invalid or incompatible: {:.2000}",
+                        escape(&Vec::from_iter(messages).join("; "))
+                    );
                 }
                 Err(refused) if [404, 405].contains(&refused.status) => {}
                 Err(refused) => return Err(refused.error),

@@ -10,8 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
-/// The hidden subject whose versions only use up ids.
-pub const FLOOR: &str = "_dlog.ids";
+pub use dlog_core::registry::FLOOR;
 /// What an entry takes beside its texts.
 const ENTRY_BYTES: usize = 512;
 /// Parsed JSON takes up to so many times its text.

@@ -1,16 +1,18 @@
 //! Runs a [`ConditionalWrite`] on a partition's leader.
 
-use super::{entry_of, find, look, rejected};
+use super::{entry_of, find, look, registry_audit, rejected};
 use crate::api::admission::Origin;
 use crate::api::append::{Acked, Submission, check, hand_over};
 use crate::auth::Caller;
 use crate::base::errors::invalid_argument;
+use crate::cluster::audit;
 use crate::shard::replicas::ReplicaHandle;
 use crate::state::context::NodeContext;
 use bytes::Bytes;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::table::{Condition, ConditionalWrite, Seen, changes};
 use dlog_core::{BatchHeader, Codec, Offset};
+use std::sync::Arc;
 use tokio::time::{Instant, timeout_at};
 
 /// Appends a batch if the condition holds, and otherwise returns what is there instead. No proposal is
@@ -19,6 +21,18 @@ use tokio::time::{Instant, timeout_at};
 /// # Errors
 /// Those of any append, and for a key those of [`get`](super::get).
 pub async fn append_if(
+    context: &Arc<NodeContext>,
+    caller: &Caller,
+    submission: Submission,
+    (condition, is_retry): (Condition, bool),
+    decide_by: Instant,
+) -> Result<Result<Acked, Seen>, ErrorDetail> {
+    let what = matches!(condition, Condition::End(_)).then(|| registry_audit::describe(&submission.batch)).flatten();
+    let append = check_and_append(context, caller, submission, (condition, is_retry), decide_by);
+    audit::record(context, caller, what, append, Result::is_ok).await
+}
+
+async fn check_and_append(
     context: &NodeContext,
     caller: &Caller,
     mut submission: Submission,

@@ -236,6 +236,10 @@ fn bad_input_gets_its_error_and_changes_nothing() {
         ("POST /subjects/none", good.clone(), 40401, "no subject"),
         ("POST /subjects/s", avro("Other", &[]), 40403, "doesn't have"),
         ("POST /compatibility/subjects/s/versions/2", good.clone(), 40402, "version 2"),
+        ("POST /compatibility/subjects/none/versions/1", good.clone(), 40402, "no subject"),
+        ("POST /compatibility/subjects/s/versions", text("{".into()), 42201, "invalid"),
+        (register, text(r#"{"type":["null","int"]}"#.into()), 42201, "must be a name"),
+        (register, proto("enum E { A = 1; }"), 42201, "must be 0"),
         ("GET /subjects/s/versions/0", json!(null), 42202, "no version"),
         ("GET /subjects?limit=x", json!(null), 400, "limit"),
         ("GET /schemas/ids/x", json!(null), 40403, "no schema"),
@@ -290,4 +294,113 @@ fn reading_and_changing_need_their_grants_on_the_topic() {
     run(&cluster, "user revoke reader --read _schemas");
     reader.refuses("GET /schemas/ids/1", NONE, 40301, "_schemas");
     cluster.finish();
+}
+
+#[test]
+fn a_stored_text_that_clients_cannot_parse_stands_only_for_itself() {
+    let turn = Turn::take("registry-drafts");
+    let cluster = Cluster::start(&turn, 1);
+    let mut api = Api::of(&cluster.nodes[0]);
+    let with_types = |name: &str, types: [Value; 2]| {
+        let fields = Vec::from_iter(["a", "b"].iter().zip(types).map(|(name, it)| json!({"name": name, "type": it})));
+        json!({"schema": json!({"type": "record", "name": name, "fields": fields}).to_string()})
+    };
+    let (symbols, optional) = (json!({"type": "enum", "name": "E", "symbols": ["A"]}), json!(["null", "string"]));
+    let [draft, correct] = [json!({"type": optional}), optional].map(|it| with_types("U", [json!("int"), it]));
+    let [repeated, standard] = [symbols.clone(), json!("E")].map(|it| with_types("R", [symbols.clone(), it]));
+
+    // An import takes both as they are, as version 0.7 did.
+    api.send("PUT /mode", &json!({"mode": "IMPORT"}));
+    for (subject, body, id) in [("draft", &draft, 1), ("repeated", &repeated, 2)] {
+        let imported = api.send(&format!("POST /subjects/{subject}/versions"), &with(body.clone(), "id", json!(id)));
+        assert_eq!(imported["schema"], body["schema"]);
+    }
+    api.send("PUT /mode", &json!({"mode": "READWRITE"}));
+    assert_eq!([api.register("draft", &draft), api.register("repeated", &repeated)], [1, 2]);
+    assert_eq!(api.send("POST /compatibility/subjects/draft/versions", &draft)["is_compatible"], true);
+    api.refuses("POST /subjects/other/versions", &draft, 42201, "validateNewSchemas");
+    let checked = api.send("POST /compatibility/subjects/other/versions?verbose=true", &draft);
+    assert!(checked["is_compatible"] == false && checked["messages"][0].is_string(), "{checked}");
+
+    for (subject, sent, stored) in [
+        ("a", &correct, &correct),
+        ("draft", &correct, &correct),
+        ("b", &repeated, &standard),
+        ("c", &standard, &standard),
+    ] {
+        let id = api.register(subject, sent);
+        assert_eq!(api.call(&format!("GET /schemas/ids/{id}"))["schema"], stored["schema"], "{subject}");
+        assert_eq!(api.send(&format!("POST /subjects/{subject}"), sent)["id"], id, "{subject}");
+    }
+    api.send("PUT /config/lenient", &json!({"validateNewSchemas": false}));
+    assert_eq!(api.register("lenient", &draft), 1);
+    cluster.finish();
+}
+
+#[test]
+fn requests_mean_what_they_mean_to_confluent_and_each_change_is_audited() {
+    let turn = Turn::take("registry-audit");
+    let cluster = Cluster::start(&turn, 1);
+    let mut api = Api::of(&cluster.nodes[0]);
+    for both in [
+        json!({"compatibility": "FULL", "compatibilityLevel": "NONE"}),
+        json!({"compatibilityLevel": "NONE", "compatibility": "FULL"}),
+    ] {
+        api.send("PUT /config/s", &both);
+        assert_eq!(api.call("GET /config/s")["compatibilityLevel"], "FULL");
+    }
+    run(&cluster, "schema config s --reset");
+    api.register("s", &avro("R", &["a"]));
+    cluster.dlog(["schema", "add", "s", "-"]).stdin(record("R", &[])).ok();
+    api.send("PUT /config", &json!({"compatibility": "NONE"}));
+    let newest = with(avro("R", &["a"]), "version", json!(-1));
+    for (body, version) in [(&avro("R", &["a"]), 1), (&newest, 3), (&newest, 3)] {
+        let added = api.send("POST /subjects/s/versions", body);
+        assert_eq!([&added["id"], &added["version"]], [1, version]);
+    }
+    api.call("DELETE /subjects/s/versions/2");
+    run(&cluster, "schema delete s@2 --permanent --yes");
+    api.send("PUT /mode/s", &json!({"mode": "READONLY"}));
+
+    let audit = run(&cluster, "audit -o json").json();
+    let entries = audit["changes"].as_array().expect("a list").iter().filter_map(|entry| entry["what"].as_str());
+    let wanted = [
+        r#"set the config of subject s to {"subject":"s","compatibilityLevel":"FULL"}"#,
+        "reset the config of subject s",
+        "add version 1 of subject s with schema 1",
+        "add version 2 of subject s with schema 2",
+        r#"set the config of the registry to {"compatibilityLevel":"NONE"}"#,
+        "add version 3 of subject s with schema 1",
+        "delete version 2 of subject s",
+        "permanently delete version 2 of subject s",
+        "set the mode of subject s to READONLY",
+    ];
+    assert_eq!(Vec::from_iter(entries.filter(|what| !what.contains("_schemas"))), wanted);
+    cluster.finish();
+}
+
+#[test]
+fn a_restore_refuses_records_whose_ids_mean_other_schemas() {
+    let turn = Turn::take("registry-collision");
+    let [source, target] = ["source", "target"].map(|name| Cluster::start_in(&turn.dir().join(name), 1, &[]));
+    Api::of(&source.nodes[0]).register("orders-value", &avro("Order", &["total"]));
+    Api::of(&target.nodes[0]).register("pings-value", &avro("Ping", &["latency_ms"]));
+    run(&source, "topic create orders plain");
+    source.dlog(["produce", "orders", "--schema", "orders-value"]).stdin("{\"total\":120}\n").ok();
+    source.dlog(["produce", "plain"]).stdin("text\n").ok();
+    let backup = turn.dir().join("backup").display().to_string();
+    run(&source, &format!("cluster backup {backup}"));
+
+    let restore = |flags: &str| target.dlog(format!("cluster restore {backup}{flags}").split(' ')).run();
+    restore(" --topic plain").expect_code(0);
+    restore(" --topic orders --as raw --ignore-schemas").expect_code(0);
+    restore(" --topic orders").expect_code(11).expect_says(&["orders", "other schemas"]);
+    let refused = restore("").expect_code(11);
+    for advice in refused.stderr.split('`').filter_map(|part| part.strip_prefix("dlog ")) {
+        run(&target, advice);
+    }
+    restore("").expect_code(0);
+    assert_eq!(run(&target, "consume orders --decode").text(), "{\"total\":120}\n");
+    restore(" --topic orders --as again").expect_code(0);
+    [source, target].into_iter().for_each(Cluster::finish);
 }
