@@ -164,11 +164,16 @@ pub fn compress(header: &BatchHeader, batch: &[u8], codec: Codec) -> Option<Byte
     if bytes.len() >= batch.len() || records.len() > decompressed_bytes_max(bytes.len() - BATCH_HEADER_BYTES) {
         return None;
     }
+    Some(with_body(header, codec, bytes))
+}
+
+/// A batch with this header and another encoding of its records. `bytes` begins with room for the header.
+pub(crate) fn with_body(header: &BatchHeader, codec: Codec, mut bytes: Vec<u8>) -> Bytes {
     let (batch_length, attributes) =
         ((bytes.len() - BATCH_LENGTH_END) as u32, Attributes { codec, ..header.attributes });
     write_header(&mut bytes, BatchHeader { batch_length, attributes, ..*header });
     bytes.shrink_to_fit();
-    Some(bytes.into())
+    bytes.into()
 }
 
 /// The batch with compressed records, or unchanged if that is not smaller.

@@ -9,7 +9,7 @@ use crate::{Codec, lz4, snappy};
 use zstd::zstd_safe;
 
 /// The first bytes of a gzip member: the magic, and deflate, the only method.
-const GZIP_START: [u8; 3] = [0x1f, 0x8b, 8];
+pub(crate) const GZIP_START: [u8; 3] = [0x1f, 0x8b, 8];
 /// The size of the smallest gzip member: a header, an empty block, the checksum and the length.
 const GZIP_BYTES_MIN: usize = 20;
 

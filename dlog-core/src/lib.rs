@@ -38,6 +38,7 @@ pub mod mutants;
 pub mod object_store;
 pub mod offset;
 pub mod partitioner;
+pub mod portability;
 pub mod queue;
 pub mod record;
 pub mod recovery_gaps;

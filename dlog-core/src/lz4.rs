@@ -46,6 +46,11 @@ pub(crate) fn declared_bytes(input: &[u8]) -> Result<u64, CodecError> {
     Ok(frame.content_size.unwrap_or(0))
 }
 
+/// Whether a block of this frame may refer to earlier ones.
+pub(crate) fn has_linked_blocks(input: &[u8]) -> bool {
+    input.get(MAGIC.len()).is_some_and(|flags| flags & HAS_INDEPENDENT_BLOCKS == 0)
+}
+
 /// The content of one frame, at most `max` bytes.
 pub(crate) fn decompress(input: &[u8], max: usize) -> Result<Vec<u8>, CodecError> {
     let (mut frame, mut output) = (Frame::open(input)?, Vec::new());

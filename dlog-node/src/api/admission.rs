@@ -8,7 +8,7 @@ use dlog_core::batch::{self, BatchError, BatchHeader, BatchLimits, TimestampType
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::limits::RECORD_OVERHEAD_BYTES_MAX;
 use dlog_core::table::KeyRule;
-use dlog_core::{Codec, CodecError, RecordError, SizeClass, TimestampMs};
+use dlog_core::{Codec, CodecError, RecordError, SizeClass, TimestampMs, portability};
 use dlog_replication::catalogue::TopicInfo;
 use lanes::LANES;
 use tokio::time::Instant;
@@ -128,6 +128,22 @@ pub(super) async fn compress(
         return Ok(batch);
     }
     Ok(LANES.compress(header, &batch, codec, deadline).await?.unwrap_or(batch))
+}
+
+/// Compresses a checked batch anew if one of Kafka's clients couldn't read it.
+pub(super) async fn make_portable(
+    header: BatchHeader,
+    batch: Bytes,
+    class: SizeClass,
+    deadline: Instant,
+) -> Result<Bytes, NotAdmitted> {
+    if !portability::may_be_unportable(&header, &batch) {
+        return Ok(batch);
+    }
+    let work = move |header: &BatchHeader, batch: &[u8], memory_max| {
+        portability::made_portable(header, batch, class, memory_max)
+    };
+    Ok(LANES.check_with(work, header, &batch, class, deadline).await?.unwrap_or(batch))
 }
 
 /// Keeps `header` equal to that of the batch, since compression writes it again.

@@ -131,8 +131,10 @@ impl Checked {
         })?;
         if self.origin == Origin::Backup {
             Ok(batch)
-        } else {
+        } else if header.codec() == Codec::None {
             admission::compress(header, batch, self.codec, deadline).await
+        } else {
+            admission::make_portable(header, batch, self.class, deadline).await
         }
     }
 

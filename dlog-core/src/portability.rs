@@ -1,0 +1,152 @@
+//! Compresses a batch anew if dlog can read its frames, and one of Kafka's clients can't.
+//!
+//! | Codec | Option | Who fails |
+//! |---|---|---|
+//! | gzip | a second member with records | librdkafka |
+//! | gzip | a name or a comment above 511 bytes | franz-go, sarama, kafka-go |
+//! | lz4 | linked blocks | Java |
+//! | zstd | a window above 128 MiB | Java and kafka-python; from 1 GiB on also the clients in Go |
+//!
+//! All of them read the other options, and each form of snappy. `test_kafka_frames.py` tries them.
+
+use crate::batch::{BATCH_HEADER_BYTES, BatchError, BatchHeader};
+use crate::batch_builder::with_body;
+use crate::codec_check::GZIP_START;
+use crate::limits::MIB;
+use crate::{Codec, SizeClass, lz4};
+use bytes::Bytes;
+use std::io;
+use zstd::zstd_safe;
+
+/// Go's gzip reads a name and a comment into 512 bytes, with their last zero.
+const GZIP_TEXT_BYTES_MAX: usize = 511;
+/// The bits of a gzip header's fourth byte that announce a name and a comment.
+const GZIP_HAS_TEXTS: u8 = 0x18;
+const ZSTD_MAGIC: [u8; 4] = zstd_safe::MAGICNUMBER.to_le_bytes();
+/// The bit of a zstd frame's descriptor which says that its content is its window.
+const ZSTD_SINGLE_SEGMENT: u8 = 0x20;
+/// The default limit of zstd's streaming decoder.
+const ZSTD_WINDOW_BYTES_MAX: u64 = 128 * MIB as u64;
+
+/// Whether [`made_portable`] may change a batch whose records are valid. It decompresses nothing.
+pub fn may_be_unportable(header: &BatchHeader, batch: &[u8]) -> bool {
+    let body = &batch[BATCH_HEADER_BYTES..];
+    match header.codec() {
+        Codec::None | Codec::Snappy => false,
+        // The same three bytes can also occur inside a member.
+        Codec::Gzip => body[3] & GZIP_HAS_TEXTS != 0 || memchr::memmem::find(&body[1..], &GZIP_START).is_some(),
+        Codec::Lz4 => lz4::has_linked_blocks(body),
+        Codec::Zstd => has_large_window(body),
+    }
+}
+
+/// The batch with the same codec in a form that every client reads; `None` if it has one. All else
+/// stays, so a retry is recognised as before. It decompresses at most `memory_max` bytes.
+///
+/// # Errors
+/// If the records need more memory, or the new batch is too large for the class.
+pub fn made_portable(
+    header: &BatchHeader,
+    batch: &[u8],
+    class: SizeClass,
+    memory_max: usize,
+) -> Result<Option<Bytes>, BatchError> {
+    let (codec, body) = (header.codec(), &batch[BATCH_HEADER_BYTES..]);
+    if !may_be_unportable(header, batch) {
+        return Ok(None);
+    }
+    let records = codec.decompress(body, class.decompressed_bytes_max(body.len()).min(memory_max))?;
+    if codec == Codec::Gzip && is_one_plain_member(body) {
+        return Ok(None);
+    }
+    let mut bytes = vec![0; BATCH_HEADER_BYTES];
+    codec.compress(&records, &mut bytes)?;
+    if bytes.len() > class.batch_bytes_max() {
+        return Err(BatchError::TooLarge { bytes: bytes.len(), max: class.batch_bytes_max() });
+    }
+    Ok(Some(with_body(header, codec, bytes)))
+}
+
+fn is_one_plain_member(body: &[u8]) -> bool {
+    let mut decoder = flate2::bufread::GzDecoder::new(body);
+    let is_read = io::copy(&mut decoder, &mut io::sink()).is_ok();
+    let texts = decoder.header().map(|header| [header.filename(), header.comment()]).unwrap_or_default();
+    let has_long_text = texts.into_iter().flatten().any(|text| text.len() > GZIP_TEXT_BYTES_MAX);
+    is_read && !has_long_text && decoder.get_ref().is_empty()
+}
+
+fn has_large_window(mut frames: &[u8]) -> bool {
+    while let Ok(bytes @ 1..) = zstd_safe::find_frame_compressed_size(frames) {
+        // A skippable frame has another magic number, and a single segment is within the limit on records.
+        if let Some([descriptor, window, ..]) = frames.strip_prefix(&ZSTD_MAGIC)
+            && descriptor & ZSTD_SINGLE_SEGMENT == 0
+        {
+            let base = 1_u64 << (10 + (window >> 3));
+            if base + base / 8 * u64::from(window & 7) > ZSTD_WINDOW_BYTES_MAX {
+                return true;
+            }
+        }
+        frames = &frames[bytes..];
+    }
+    false
+}
+
+const _: () = assert!(crate::limits::DECOMPRESSED_BYTES_MAX as u64 <= ZSTD_WINDOW_BYTES_MAX);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::batch::validate_records;
+    use crate::{BatchBuilder, ProducerId, Record, TimestampMs};
+    use lz4_flex::frame::{BlockMode, FrameEncoder, FrameInfo};
+    use std::io::Write;
+
+    fn built(codec: Codec) -> Bytes {
+        let mut builder = BatchBuilder::new(codec).producer(ProducerId(7), 3, 40);
+        builder.set_transactional(true);
+        // Stored without compression, this looks like the start of a gzip member.
+        builder.push(&Record::new(TimestampMs(1), GZIP_START.repeat(50_000))).expect("fits");
+        builder.build().expect("one record")
+    }
+
+    fn gzip(records: &[u8], name_bytes: usize) -> Vec<u8> {
+        let builder = flate2::GzBuilder::new().filename("n".repeat(name_bytes));
+        let mut encoder = builder.write(Vec::new(), flate2::Compression::none());
+        encoder.write_all(records).and_then(|()| encoder.finish()).expect("in memory")
+    }
+
+    fn lz4(records: &[u8], mode: BlockMode) -> Vec<u8> {
+        let mut encoder = FrameEncoder::with_frame_info(FrameInfo::new().block_mode(mode), Vec::new());
+        encoder.write_all(records).expect("in memory");
+        encoder.finish().expect("in memory")
+    }
+
+    fn zstd(records: &[u8], window: u8) -> Vec<u8> {
+        let mut frame = zstd::stream::encode_all(records, 3).expect("in memory");
+        frame[5] = window;
+        frame
+    }
+
+    #[test]
+    fn only_what_a_client_cannot_read_is_compressed_anew() {
+        let plain = built(Codec::None);
+        let (header, records) = (BatchHeader::decode(&plain).expect("a batch"), &plain[BATCH_HEADER_BYTES..]);
+        let ((first, second), window_of_128_mib) = (records.split_at(100), 17 << 3);
+        for (case, codec, body, is_changed) in [
+            ("one member", Codec::Gzip, gzip(records, 511), false),
+            ("a long name", Codec::Gzip, gzip(records, 512), true),
+            ("two members", Codec::Gzip, [gzip(first, 1), gzip(second, 1)].concat(), true),
+            ("an empty member first", Codec::Gzip, [gzip(&[], 1), gzip(records, 1)].concat(), true),
+            ("independent blocks", Codec::Lz4, lz4(records, BlockMode::Independent), false),
+            ("linked blocks", Codec::Lz4, lz4(records, BlockMode::Linked), true),
+            ("the largest window", Codec::Zstd, zstd(records, window_of_128_mib), false),
+            ("a larger one", Codec::Zstd, zstd(records, window_of_128_mib + 1), true),
+            ("in a later frame", Codec::Zstd, [zstd(first, 0), zstd(second, window_of_128_mib + 8)].concat(), true),
+        ] {
+            let sent = with_body(&header, codec, [&[0; BATCH_HEADER_BYTES][..], &body].concat());
+            let header = validate_records(&sent).expect(case);
+            let stored = made_portable(&header, &sent, SizeClass::Standard, usize::MAX).expect(case);
+            assert!(stored == is_changed.then(|| built(codec)), "{case}");
+        }
+    }
+}
