@@ -111,7 +111,7 @@ fn an_abort_leaves_the_producers_next_transaction() {
     // It begins a transaction, and commits it when it is asked for the next one.
     let producing = std::thread::spawn(move || {
         for _ in 0..2 {
-            let mut transaction = runtime.block_on(async {
+            let transaction = runtime.block_on(async {
                 let mut transaction = producer.begin();
                 transaction.send("t", Some(0), Record::new(TimestampMs(1), "record")).await.expect("sent");
                 transaction.flush().await.expect("written");
