@@ -1,5 +1,6 @@
 //! Defaults for new topics outlast kills, and leave the existing topics and their copies alone.
 
+use super::kafka::Client;
 use super::life::Life;
 use super::{backup, nodes};
 use serde_json::json;
@@ -15,6 +16,15 @@ pub fn set_short_retention(life: &mut Life) {
     life.step("topic alter brief --config retention.ms=1d".into());
     life.step("topic alter brief --config retention.ms=inherit --yes".into());
     assert_eq!(life.cluster().describe("brief")["config"]["retention.ms"], "1");
+    life.step("topic alter brief --config retention.ms=1d".into());
+    life.step("cluster defaults --config retention.ms=2".into());
+    Client::new(life).reset_retention("brief");
+    assert_eq!(
+        life.cluster().describe("brief")["config"]["retention.ms"],
+        "2",
+        "Kafka's reset takes the present default"
+    );
+    life.step("cluster defaults --config retention.ms=1".into());
     life.step("topic alter brief --config protected=true".into());
     life.admin("topic delete brief --yes").run().expect_code(11);
     life.step("topic alter brief --config protected=".into());

@@ -160,6 +160,12 @@ impl Client<'_> {
         self.at_leader(topic, partition, |kafka, _| check(kafka.ask(2, &request).topics[0].partitions[0].error_code));
     }
 
+    /// Removes the topic's own `retention.ms`, as Terraform does.
+    pub fn reset_retention(&mut self, topic: &str) {
+        let request = crate::defaults::removal_of_retention(topic);
+        self.at_leader(topic, 0, |kafka, _| check(kafka.ask(1, &request).responses[0].error_code));
+    }
+
     /// The first record that isn't older than `time`.
     pub fn offset_at(&mut self, topic: &str, partition: u32, time: i64) -> Option<Position> {
         let one = ListOffsetsPartition::default().with_partition_index(partition as i32).with_timestamp(time);
