@@ -34,6 +34,7 @@ pub mod ids;
 pub mod inherited;
 pub mod limits;
 mod lz4;
+pub mod memory_limit;
 pub mod mutants;
 pub mod object_store;
 pub mod offset;

@@ -68,8 +68,8 @@ tier:
   existingSecret: ""
   # For file:///DIR: a PersistentVolumeClaim with ReadWriteMany, which every pod mounts at DIR.
   existingClaim: ""
-  # Memory for reads. It counts against resources.limits.memory.
-  cache: 256MiB
+  # Memory for reads. It counts against resources.limits.memory. Empty means an eighth of that, up to 256MiB.
+  cache: ""
   # Bytes per second and node, for uploads and for reads each.
   rate: 100MiB
   deleteDelay: 1h

@@ -2,7 +2,7 @@
 //! Where running out ends the process without a message of its own, the limit is named at the start.
 
 use anyhow::anyhow;
-use dlog_core::{Inodes, units};
+use dlog_core::{Inodes, memory_limit, units};
 use dlog_memory::Budget;
 use rustix::process::{Resource, getrlimit};
 use std::path::Path;
@@ -59,7 +59,7 @@ pub(crate) fn warn_if_limited(budget: Budget) {
         }
     }
     let wanted = budget.bytes().max(MEMORY_BYTES_MIN);
-    if let Some(limit) = memory_of_cgroup().filter(|limit| *limit < wanted) {
+    if let Some(limit) = memory_limit::of_cgroup(read).filter(|limit| *limit < wanted) {
         let [limit, wanted] = units::show_bytes_distinct([limit, wanted]);
         tracing::warn!(
             limit,
@@ -71,31 +71,11 @@ pub(crate) fn warn_if_limited(budget: Budget) {
 
 /// The memory that this process can have: the limit of its cgroup, or else the machine's.
 pub fn memory_of_process() -> u64 {
-    memory_of_cgroup().into_iter().chain(memory_of_machine()).min().unwrap_or(u64::MAX)
+    memory_limit::of_process(read).unwrap_or(u64::MAX)
 }
 
-fn memory_of_machine() -> Option<u64> {
-    let text = std::fs::read_to_string("/proc/meminfo").ok()?;
-    let total = text.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
-    total.split_whitespace().next()?.parse::<u64>().ok()?.checked_mul(1024)
-}
-
-fn memory_of_cgroup() -> Option<u64> {
-    least_limit(&std::fs::read_to_string("/proc/self/cgroup").ok()?, Path::new("/sys/fs/cgroup"))
-}
-
-/// The least limit of these cgroups and their parents, of either version. A container may see its own
-/// group as the root.
-fn least_limit(groups: &str, root: &Path) -> Option<u64> {
-    let limit_of = |line: &str| {
-        let (controllers, group) = line.split_once(':')?.1.split_once(":/")?;
-        let names: &[&str] =
-            if controllers.is_empty() { &["memory.max", "memory.high"] } else { &["memory.limit_in_bytes"] };
-        let dirs = Path::new(group).ancestors().map(|group| root.join(controllers).join(group));
-        let files = dirs.flat_map(|dir| names.iter().map(move |name| dir.join(name)));
-        files.filter_map(|file| std::fs::read_to_string(file).ok()?.trim().parse().ok()).min()
-    };
-    groups.lines().filter_map(limit_of).min()
+fn read(path: &Path) -> Option<String> {
+    std::fs::read_to_string(path).ok()
 }
 
 /// The inodes of the file system that holds `dir`; `None` if it has no fixed number.
@@ -107,26 +87,4 @@ pub(crate) fn inodes(dir: &Path) -> Option<Inodes> {
 /// How many more replicas have inodes there, above the reserve.
 pub(crate) fn room_for_replicas(dir: &Path) -> Option<u64> {
     inodes(dir).map(|inodes| inodes.free.saturating_sub(inodes.reserve) / INODES_PER_REPLICA)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_limit_of_memory_is_the_least_of_all_parents_in_either_version() {
-        let root = tempfile::tempdir().expect("a folder");
-        for (file, text) in
-            [("pod/memory.max", "900\n"), ("pod/node/memory.max", "max\n"), ("memory/memory.limit_in_bytes", "700\n")]
-        {
-            let file = root.path().join(file);
-            std::fs::create_dir_all(file.parent().expect("a folder")).expect("made");
-            std::fs::write(file, text).expect("written");
-        }
-        for (groups, limit) in
-            [("0::/pod/node", Some(900)), ("0::/", None), ("5:cpu:/pod\n4:memory:/docker/1\n0::/", Some(700))]
-        {
-            assert_eq!(least_limit(groups, root.path()), limit, "{groups}");
-        }
-    }
 }

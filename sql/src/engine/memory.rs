@@ -5,9 +5,9 @@ use datafusion::execution::memory_pool::FairSpillPool;
 use datafusion::execution::object_store::ObjectStoreUrl;
 use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
 use datafusion::prelude::SessionConfig;
+use dlog_core::memory_limit;
 use dlog_format::cli::sql::MemoryArgs;
 use std::fs;
-use std::path::Path;
 use std::sync::Arc;
 
 /// With less for each thread, a sort can't merge what it has spilled.
@@ -52,11 +52,5 @@ impl Resources {
 
 /// The machine's memory, or the lowest limit of the process's control groups.
 fn usable_bytes() -> u64 {
-    let read = |path: &Path| fs::read_to_string(path).unwrap_or_default();
-    let machine = read("/proc/meminfo".as_ref()).split_whitespace().nth(1).and_then(|kib| kib.parse::<u64>().ok());
-    let groups = read("/proc/self/cgroup".as_ref());
-    let own = Path::new(groups.lines().find_map(|line| line.strip_prefix("0::/")).unwrap_or_default());
-    let files = own.ancestors().map(|group| group.join("memory.max")).chain(["memory/memory.limit_in_bytes".into()]);
-    let limits = files.filter_map(|file| read(&Path::new("/sys/fs/cgroup").join(file)).trim().parse().ok());
-    limits.fold(machine.map_or(ASSUMED_BYTES, |kib| kib << 10), u64::min)
+    memory_limit::of_process(|path| fs::read_to_string(path).ok()).unwrap_or(ASSUMED_BYTES)
 }

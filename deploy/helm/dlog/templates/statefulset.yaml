@@ -103,7 +103,9 @@ spec:
             - {{ print "--tier-endpoint=" . | quote }}
             {{- end }}
             - --tier-credentials={{ $tier.credentials }}
-            - --tier-cache={{ $tier.cache }}
+            {{- with $tier.cache }}
+            - --tier-cache={{ . }}
+            {{- end }}
             - --tier-rate={{ $tier.rate }}
             - --tier-delete-delay={{ $tier.deleteDelay }}
             {{- end }}
