@@ -17,8 +17,10 @@ use object_store::client::{DnsFuture, DnsResolver};
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::list::{PaginatedListOptions, PaginatedListStore};
 use object_store::path::Path;
-use object_store::{ClientOptions, GetOptions, ObjectStoreExt, PutMode, RetryConfig};
+use object_store::{ClientOptions, CredentialProvider, GetOptions, ObjectStoreExt, PutMode, RetryConfig};
 use std::ops::Range;
+use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use variables::Provider;
@@ -27,21 +29,33 @@ trait Client: object_store::ObjectStore + PaginatedListStore {}
 
 impl<T: object_store::ObjectStore + PaginatedListStore> Client for T {}
 
+/// Gets the token for the next request, or takes the one at hand.
+type TokenCheck = Box<dyn Fn() -> Pin<Box<dyn Future<Output = object_store::Result<()>> + Send>> + Send + Sync>;
+
+fn token_check<T: 'static>(provider: &Arc<dyn CredentialProvider<Credential = T>>) -> TokenCheck {
+    let provider = Arc::clone(provider);
+    Box::new(move || {
+        let provider = Arc::clone(&provider);
+        Box::pin(async move { provider.get_credential().await.map(drop) })
+    })
+}
+
 pub(crate) struct Cloud {
     client: Box<dyn Client>,
+    check_token: TokenCheck,
     bucket: Bucket,
 }
 
 impl Cloud {
     /// Makes no request.
     pub fn open(bucket: &Bucket) -> Result<Cloud, String> {
-        let client = client(bucket).map_err(|error| {
+        let (client, check_token) = client(bucket).map_err(|error| {
             let cause = failure::cause(&error, &bucket.variables);
             let names: Vec<&str> = bucket.variables.all().map(|(name, _)| name).collect();
             let suspects = [&names[..], &["the system's CA certificates"]].concat().join(", ");
             format!("can't set up the store's client: {cause}; check {suspects}")
         })?;
-        Ok(Cloud { client, bucket: bucket.clone() })
+        Ok(Cloud { client, check_token, bucket: bucket.clone() })
     }
 
     pub async fn put(&self, key: &str, bytes: Bytes) -> Result<(), StoreError> {
@@ -53,7 +67,7 @@ impl Cloud {
         match within(size, self.client.put_opts(&path, bytes.into(), PutMode::Create.into())).await? {
             Ok(_) => Ok(true),
             Err(object_store::Error::AlreadyExists { .. }) => Ok(false),
-            Err(error) => Err(failure::explain(&error, &self.bucket.variables)),
+            Err(error) => Err(self.explain(&error).await),
         }
     }
 
@@ -62,7 +76,7 @@ impl Cloud {
         match within(0, self.client.get_opts(&self.path(key), options)).await? {
             Ok(answer) => self.request(answer.range.end - answer.range.start, answer.bytes()).await,
             Err(error) if failure::is_behind_the_end(&error) => Ok(Bytes::new()),
-            Err(error) => Err(failure::explain(&error, &self.bucket.variables)),
+            Err(error) => Err(self.explain(&error).await),
         }
     }
 
@@ -91,7 +105,8 @@ impl Cloud {
         match within(0, self.client.delete(&self.path(key))).await? {
             // Azure reports a missing object inside of a successful answer, which has no status to explain.
             Err(object_store::Error::NotFound { .. }) if self.bucket.provider == Provider::Azure => Ok(()),
-            result => result.map_err(|error| failure::explain(&error, &self.bucket.variables)),
+            Err(error) => Err(self.explain(&error).await),
+            Ok(()) => Ok(()),
         }
     }
 
@@ -104,7 +119,18 @@ impl Cloud {
         bytes: u64,
         request: impl Future<Output = object_store::Result<T>>,
     ) -> Result<T, StoreError> {
-        within(bytes, request).await?.map_err(|error| failure::explain(&error, &self.bucket.variables))
+        match within(bytes, request).await? {
+            Ok(answer) => Ok(answer),
+            Err(error) => Err(self.explain(&error).await),
+        }
+    }
+
+    /// The error of a token service has the same type as the store's, so the service is asked alone.
+    async fn explain(&self, error: &object_store::Error) -> StoreError {
+        match within(0, (self.check_token)()).await {
+            Ok(Err(of_token)) => failure::without_token(&of_token, &self.bucket),
+            _ => failure::explain(error, &self.bucket.variables),
+        }
     }
 }
 
@@ -126,11 +152,11 @@ impl DnsResolver for Lookups {
     }
 }
 
-fn client(bucket: &Bucket) -> object_store::Result<Box<dyn Client>> {
+fn client(bucket: &Bucket) -> object_store::Result<(Box<dyn Client>, TokenCheck)> {
     let is_plain = bucket.endpoint.as_ref().is_some_and(|endpoint| endpoint.starts_with("http://"));
     let options = ClientOptions::new()
         .with_timeout_disabled()
-        .with_dns_resolver(std::sync::Arc::new(Lookups))
+        .with_dns_resolver(Arc::new(Lookups))
         .with_allow_http(is_plain)
         .with_no_system_certificates(is_plain && bucket.credentials == Credentials::Env);
     // One quick retry hides a connection that the server has just closed. Callers back off from the rest.
@@ -144,7 +170,9 @@ fn client(bucket: &Bucket) -> object_store::Result<Box<dyn Client>> {
             for (key, value) in bucket.variables.all().chain([($bucket_key, bucket.name.as_str())]).chain(endpoint) {
                 builder = builder.with_config(key.to_ascii_lowercase().parse()?, value);
             }
-            Box::new(builder.build()?)
+            let client = builder.build()?;
+            let check = token_check(client.credentials());
+            (Box::new(client), check)
         }};
     }
     Ok(match bucket.provider {

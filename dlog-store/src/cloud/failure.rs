@@ -4,6 +4,7 @@
 //! error code are kept.
 
 use crate::cloud::variables::Variables;
+use crate::location::Bucket;
 use dlog_core::object_store::StoreError;
 use std::error::Error;
 
@@ -33,6 +34,21 @@ pub(crate) fn explain(error: &object_store::Error, variables: &Variables) -> Sto
         _ => (StoreError::Failed, "check the URL, the endpoint and the region"),
     };
     kind(format!("{text}; {advice}"))
+}
+
+/// Explains the failure of the service that gives tokens for the store.
+pub(crate) fn without_token(error: &object_store::Error, bucket: &Bucket) -> StoreError {
+    let (service, advice) = bucket.variables.token_service(bucket.provider, bucket.credentials);
+    let answer = Answer::of(error);
+    let why = match &answer {
+        Some(answer) => bucket.variables.hide(format!("it answered {} {}", answer.status, answer.code).trim_end()),
+        None => cause(error, &bucket.variables),
+    };
+    let text = format!("no token for the store could be obtained from {service}: {why}");
+    if answer.is_some_and(|answer| answer.status == 429 || answer.status >= 500) {
+        return StoreError::Busy(format!("{text}; it is overloaded or down"));
+    }
+    StoreError::Failed(format!("{text}; {advice}"))
 }
 
 /// Whether a range was refused because it begins behind the object's end.

@@ -26,6 +26,13 @@ fn environment(name: &str) -> Option<String> {
 /// A store whose server answers one request with each status and body, and then closes its port.
 /// The thread returns the first lines of the requests.
 fn store(scheme: &str, answers: &[(u16, &str)]) -> (ObjectStore, JoinHandle<Vec<String>>) {
+    let (endpoint, server) = server(answers);
+    let location =
+        Location::with_environment(&format!("{scheme}://b/p"), Some(&endpoint), Credentials::Env, &environment);
+    (ObjectStore::open(&location.expect("valid")).expect("opens"), server)
+}
+
+fn server(answers: &[(u16, &str)]) -> (String, JoinHandle<Vec<String>>) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let endpoint = format!("http://{}", listener.local_addr().expect("an address"));
     let answers: Vec<(u16, String)> = answers.iter().map(|(status, body)| (*status, (*body).to_owned())).collect();
@@ -37,10 +44,26 @@ fn store(scheme: &str, answers: &[(u16, &str)]) -> (ObjectStore, JoinHandle<Vec<
             .expect("sent");
         head.remove(0)
     };
-    let server = std::thread::spawn(move || answers.into_iter().map(answer).collect());
-    let location =
-        Location::with_environment(&format!("{scheme}://b/p"), Some(&endpoint), Credentials::Env, &environment);
-    (ObjectStore::open(&location.expect("valid")).expect("opens"), server)
+    (endpoint, std::thread::spawn(move || answers.into_iter().map(answer).collect()))
+}
+
+#[tokio::test]
+async fn the_failure_of_a_token_service_is_not_blamed_on_the_store() {
+    let (endpoint, server) = server(&[(400, "hunter9"), (400, "hunter9")]);
+    let environment = |name: &str| match name {
+        "AZURE_STORAGE_ACCOUNT_NAME" => Some("account".to_owned()),
+        "IDENTITY_ENDPOINT" => Some(endpoint.clone()),
+        _ => None,
+    };
+    let location = Location::with_environment("az://b/p", Some(&endpoint), Credentials::Machine, &environment);
+    let store = ObjectStore::open(&location.expect("valid")).expect("opens");
+    let refused = store.get("k", None).await.expect_err("no token").to_string();
+    server.join().expect("no panic");
+    let unreachable = store.list("f", "").await.expect_err("no token").to_string();
+    for (text, why) in [(refused, "it answered 400"), (unreachable, "refused")] {
+        assert!(text.contains("no token for the store could be obtained from Azure's metadata service"), "{text}");
+        assert!(text.contains(why) && !text.contains("hunter") && !text.contains("region"), "{text}");
+    }
 }
 
 #[tokio::test]

@@ -141,6 +141,33 @@ impl Variables {
         Ok(())
     }
 
+    /// Who gives the tokens with these variables, and what to do if it gives none.
+    pub fn token_service(&self, provider: Provider, credentials: Credentials) -> (&'static str, &'static str) {
+        let has = |prefix| self.credentials.iter().any(|(name, _)| name.starts_with(prefix));
+        match provider {
+            Provider::Amazon if has("AWS_WEB_IDENTITY") => {
+                ("AWS STS", "check AWS_ROLE_ARN and the role's trust policy")
+            }
+            Provider::Amazon if has("AWS_CONTAINER") => {
+                ("the container's credential service", "check that the task or pod has a role")
+            }
+            Provider::Amazon => (
+                "the instance's metadata service",
+                "check that the instance has a role; a container needs a hop limit of 2 for that service",
+            ),
+            Provider::Azure if has("AZURE_CLIENT_SECRET") || has("AZURE_FEDERATED") => {
+                ("Microsoft Entra ID", "check AZURE_TENANT_ID, AZURE_CLIENT_ID, and the secret or federated credential")
+            }
+            Provider::Azure => ("Azure's metadata service", "check that the machine has a managed identity"),
+            Provider::Google if credentials == Credentials::Env => ("Google's token service", "check the key"),
+            Provider::Google => (
+                "Google's metadata service",
+                "check that the machine or pod has a service account; a key in GOOGLE_APPLICATION_CREDENTIALS needs \
+                 --tier-credentials env",
+            ),
+        }
+    }
+
     pub fn all(&self) -> impl Iterator<Item = (&'static str, &str)> {
         self.credentials.iter().chain(&self.settings).map(|(name, value)| (*name, value.as_str()))
     }
