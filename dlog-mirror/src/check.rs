@@ -69,7 +69,9 @@ pub async fn run(source: &Kafka, options: &Options) -> anyhow::Result<Checked> {
                 findings.extend(access::of_authorizer(&settings, facts.hidden.by_default));
             }
             let known = settings.into_iter().filter_map(|(key, value)| Some((key, value?)));
-            commands.extend(defaults::command(&known.collect()));
+            let (command, refused) = defaults::translate(&known.collect());
+            commands.extend(command);
+            findings.extend(refused);
         }
         Err(error) => {
             let detail = format!("the source's defaults for new topics, and its super.users, are unknown: {error}");

@@ -9,6 +9,7 @@ mod groups;
 mod properties;
 mod settings;
 mod share_groups;
+mod values;
 
 pub use access::{Access, Acl, Quota, UNUSED_NAME};
 pub use cluster::{Bounds, Kafka, Metadata, Origin, Route, Setting, Topic};
@@ -16,6 +17,7 @@ pub use fetcher::{Fetched, Fetcher};
 pub use groups::{Group, Progress};
 pub use settings::Settings;
 pub use share_groups::{ShareGroup, ShareStart};
+pub use values::kafka_value;
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;

@@ -1,7 +1,7 @@
 //! Which settings a copy should have: the source's, unless an operator has chosen others.
 
 use super::facts::{Config, Topic};
-use crate::kafka::{Origin, Setting as SourceSetting};
+use crate::kafka::{Origin, Setting as SourceSetting, kafka_value};
 use dlog_core::table::PARTITIONER;
 use dlog_core::{copy, inherited};
 use dlog_replication::TopicSettings;
@@ -69,10 +69,7 @@ pub fn of_source(settings: &[SourceSetting]) -> Config {
             "segment.bytes" | "segment.ms" if *origin == Origin::Broker && !is_of_dlog(settings) => String::new(),
             COMPRESSION if value == "producer" => String::new(),
             POLICY if value.is_empty() => "none".to_owned(),
-            // These are Redpanda's spellings.
-            COMPRESSION if value == "none" => "uncompressed".to_owned(),
-            "delete.retention.ms" | "segment.ms" if value == "-1" => i64::MAX.to_string(),
-            _ => value.clone(),
+            name => kafka_value(name, value),
         };
         Some((Setting::named(name).ok()?.name.to_owned(), value))
     });
@@ -203,6 +200,7 @@ mod tests {
             (COMPRESSION, "none", "uncompressed"),
             ("delete.retention.ms", "-1", "9223372036854775807"),
             ("segment.ms", "-1", "unlimited"),
+            ("retention.bytes", "18446744073709551615", "unlimited"),
         ] {
             let config = of_source(&[SourceSetting { name: name.into(), value: value.into(), origin: Origin::Topic }]);
             assert_eq!(normal(name, &config[name]), Ok((name.to_owned(), expected.to_owned())));

@@ -5,7 +5,7 @@ mod offsets;
 pub use offsets::ShareStart;
 
 use super::connection::Link;
-use super::{Error, check, text};
+use super::{Error, check, kafka_value, text};
 use dlog_core::queue::settings;
 use kafka_protocol::messages::DescribeConfigsRequest;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
@@ -38,8 +38,8 @@ async fn settings(link: &Link, name: &str) -> Result<BTreeMap<String, String>, E
     check("DescribeConfigs of a share group", result.error_code)?;
     let copied = result.configs.iter().filter_map(|it| {
         let (name, default) = settings::ALL.iter().find(|(name, _)| *name == it.name.as_str())?;
-        let value = it.value.as_ref()?.trim();
-        (it.config_source == SET_FOR_GROUP || value != *default).then(|| ((*name).to_owned(), value.to_owned()))
+        let value = kafka_value(name, it.value.as_ref()?);
+        (it.config_source == SET_FOR_GROUP || value != *default).then(|| ((*name).to_owned(), value))
     });
     Ok(copied.collect())
 }
