@@ -3,6 +3,7 @@
 mod copying;
 mod history;
 mod logs;
+mod order;
 mod topics;
 
 use anyhow::{bail, ensure};
@@ -15,6 +16,7 @@ use dlog_format::{out, units};
 use dlog_replication::catalogue::REPLICAS_DEFAULT;
 use dlog_store::{Credentials, Location, ObjectStore};
 use dlog_tools::backup::{Extent, Meter, NewBackup, TopicFile, concurrent, selection};
+use order::HistoryId;
 use serde_json::{Value, json};
 use std::ops::Range;
 use std::path::PathBuf;
@@ -37,6 +39,10 @@ pub struct RecoverArgs {
     /// repeated. A run without it prints the ids of such topics
     #[arg(long, value_name = "ID")]
     topic_id: Vec<u64>,
+    /// Of a partition with several histories, recover this one; can be repeated. A run that can't tell
+    /// which is the latest prints their ids
+    #[arg(long, value_name = "ID")]
+    history: Vec<HistoryId>,
     /// Address of an S3-compatible server or an emulator
     #[arg(long, env = "DLOG_TIER_ENDPOINT", value_name = "URL", hide_env_values = true)]
     tier_endpoint: Option<String>,
@@ -74,7 +80,14 @@ async fn recover(args: &RecoverArgs) -> anyhow::Result<Exit> {
     let location = Location::new(&args.url, args.tier_endpoint.as_deref(), args.tier_credentials);
     let store = ObjectStore::open(&location.map_err(ExitError::usage)?)?;
     let cluster = logs::choose_cluster(&store, args.cluster.as_deref()).await?;
-    let logs = logs::of_cluster(&store, &cluster).await?;
+    let logs = logs::of_cluster(&store, &cluster, &args.history).await?;
+    for id in &args.history {
+        let ends_there = |object: &dlog_tier::Object| HistoryId::of(object.name.last) == *id;
+        ensure!(
+            logs.iter().any(|log| log.objects().any(ends_there)),
+            "no history has the id {id}, or another --history is of the same partition"
+        );
+    }
     let refused = Vec::from_iter(logs.iter().map(|log| Arc::clone(&log.refused)));
     let ids = Vec::from_iter(args.topic_id.iter().copied().map(TopicId));
     let Survey { mut topics, unknown } = Survey::of(logs, &ids).await?;
@@ -89,6 +102,7 @@ async fn recover(args: &RecoverArgs) -> anyhow::Result<Exit> {
     let (chosen, left_out) = selection::choose(topics.keys().cloned().collect(), &named, "the store")?;
     selection::print_left_out(&left_out, "because they were not selected with --topic");
     topics.retain(|name, _| chosen.contains(name));
+    refuse_if_undecided(topics.values())?;
 
     let mut backup = NewBackup::create(&args.dir, &cluster, &chosen)?;
     let meter = Arc::new(Meter::new(topics.values().map(StoredTopic::bytes).sum()));
@@ -100,6 +114,23 @@ async fn recover(args: &RecoverArgs) -> anyhow::Result<Exit> {
     meter.finish();
     let refused = Vec::from_iter(refused.iter().flat_map(|keys| keys.lock().expect("no holder panics").clone()));
     report(args, &recovered, [&missing, &abandoned], &refused)
+}
+
+fn refuse_if_undecided<'a>(topics: impl Iterator<Item = &'a StoredTopic>) -> Result<(), ExitError> {
+    let mut lines = String::new();
+    for topic in topics {
+        for (partition, log) in &topic.logs {
+            lines.extend(log.undecided.iter().map(|history| format!("  {}/{partition}: {history}\n", topic.name)));
+        }
+    }
+    if lines.is_empty() {
+        return Ok(());
+    }
+    let message = format!(
+        "the history forks, as after a start from disk snapshots, and the objects' times don't tell which is the \
+         later:\n{lines}next: choose one for each partition; to compare them, recover each into a directory of its own"
+    );
+    Err(ExitError { exit: Exit::Unsafe, message })
 }
 
 fn abandoned(topic: &StoredTopic) -> impl Iterator<Item = Missing> {
@@ -147,10 +178,11 @@ fn report(
     [missing, abandoned]: [&[Missing]; 2],
     refused: &[String],
 ) -> anyhow::Result<Exit> {
+    let taken = if args.history.is_empty() { "later" } else { "chosen or later" };
     for one in abandoned {
         out::note(format!(
-            "warning: the history forks, as after a start from disk snapshots; the backup has the later one, and leaves \
-             out the earlier records of {}",
+            "warning: the history forks, as after a start from disk snapshots; the backup has the {taken} one, and leaves \
+             out the other records of {}",
             one.text()
         ));
     }

@@ -6,7 +6,8 @@ use crate::gaps::run;
 use crate::tier;
 use dlog_cluster_tests::{Cluster, Input, Turn, Verb, wait};
 use std::fs::{self, File};
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
 
 fn set_local_bytes(cluster: &Cluster, value: impl std::fmt::Display) {
     run(cluster, &format!("topic alter {TOPIC} --config local.retention.bytes={value}"));
@@ -93,6 +94,21 @@ fn nothing_is_dropped_while_the_leader_uses_the_old_copy_of_the_store() {
     cluster.finish();
 }
 
+/// Gives an object's name a fixed time of arrival, and returns its new path.
+fn arrived_at_once(path: &Path) -> PathBuf {
+    let name = path.file_name().and_then(|name| name.to_str()).expect("a name");
+    let mut fields = Vec::from_iter(name.split('-'));
+    let arrival = fields.len() - 2;
+    fields[arrival] = "1700000000000";
+    let renamed = path.with_file_name(fields.join("-"));
+    fs::rename(path, &renamed).expect("renamed");
+    renamed
+}
+
+fn set_modified(path: &Path, time: SystemTime) {
+    File::open(path).and_then(|file| file.set_modified(time)).expect("the time is set");
+}
+
 #[test]
 fn after_a_start_from_a_snapshot_the_later_history_is_recovered_and_lost_topics_stay() {
     let turn = Turn::take("tier-snapshot");
@@ -132,8 +148,27 @@ fn after_a_start_from_a_snapshot_the_later_history_is_recovered_and_lost_topics_
     tier::produce(&cluster, TOPIC, &input.part(1_000..2_500));
     wait_uploaded(&cluster, TOPIC, 2_500);
     cluster.finish();
-    let backup = turn.dir().join("recovered");
-    let ran = Verb::new("", ["tier", "recover", &folder.url(), "-o", "json"]).args([&backup]).ok();
+    let recover =
+        |dir: &str| Verb::new("", ["tier", "recover", &folder.url(), "-o", "json"]).args([turn.dir().join(dir)]);
+
+    // With one time of arrival and of upload for all objects, the operator must choose.
+    let now = SystemTime::now();
+    let objects =
+        Vec::from_iter(folder.objects().iter().map(|it| (arrived_at_once(&it.path), before.contains(&it.path))));
+    objects.iter().for_each(|(path, _)| set_modified(path, now));
+    let refused = recover("undecided").run().expect_code(11).expect_says(&["don't tell"]).stderr.clone();
+    let ids = Vec::from_iter(refused.split("--history ").skip(1).map(|rest| &rest[..8]));
+    let records = ids
+        .iter()
+        .map(|id| recover(id).args(["--history", id, "--topic", TOPIC]).ok().json()["topics"][0]["records"].as_u64());
+    let mut records = Vec::from_iter(records.flatten());
+    records.sort_unstable();
+    assert!(records.len() == 2 && records[0] <= 2_500 && records[1] > 3_500, "{records:?} of {refused}");
+
+    for (path, _) in objects.iter().filter(|(_, is_earlier)| *is_earlier) {
+        set_modified(path, now - Duration::from_secs(2));
+    }
+    let (backup, ran) = (turn.dir().join("recovered"), recover("recovered").ok());
     let report = ran.expect_says(&["forks"]).json();
     assert!(report["abandoned"][0]["to"].as_u64() > Some(3_500) && report["topics"][2]["name"] == "later", "{report}");
     let restored = Cluster::start_in(&turn.dir().join("restored"), 1, &[]);

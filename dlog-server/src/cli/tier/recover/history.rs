@@ -3,6 +3,7 @@
 //! the earlier history's records lie in a gap of the later one, and collide with nothing.
 
 use super::logs::{StoredLog, Unusable, span};
+use super::order::{History, HistoryId};
 use dlog_core::recovery_gaps::GAP_MIN;
 use dlog_core::tier::Point;
 use dlog_core::{BatchHeader, FrameKind, Offset, copy};
@@ -32,7 +33,7 @@ pub async fn fill_gaps(
     let (mut fillings, mut left_out) = (Vec::new(), Vec::new());
     let mut free = if abandoned.is_empty() { Vec::new() } else { gaps(log, kept).await? };
     while !abandoned.is_empty() {
-        let earlier = split_off_abandoned(log, &mut abandoned).await?;
+        let earlier = split_off_abandoned(log, &mut abandoned, &[]).await?.objects;
         let objects = std::mem::replace(&mut abandoned, earlier);
         let (Some(offsets), Some(last)) = (span(&objects), objects.last()) else { continue };
         let Some(at) = free.iter().position(|gap| gap.offsets.start < offsets.end && offsets.end <= gap.offsets.end)
@@ -82,27 +83,67 @@ async fn gaps(log: &StoredLog, objects: &[Object]) -> anyhow::Result<Vec<Gap>> {
     Ok(gaps)
 }
 
-/// Removes the objects that only an earlier history has, and returns them. `objects` is sorted.
-pub async fn split_off_abandoned(log: &StoredLog, objects: &mut Vec<Object>) -> anyhow::Result<Vec<Object>> {
+/// What [`split_off_abandoned`] has removed.
+#[derive(Default)]
+pub struct Abandoned {
+    pub objects: Vec<Object>,
+    /// The histories of which each may be the latest; empty if that is known, or one was chosen.
+    pub undecided: Vec<History>,
+}
+
+/// Removes the objects that only an earlier history has, or one that isn't `chosen`. `objects` is sorted.
+pub async fn split_off_abandoned(
+    log: &StoredLog,
+    objects: &mut Vec<Object>,
+    chosen: &[HistoryId],
+) -> anyhow::Result<Abandoned> {
     let continued = BTreeSet::from_iter(objects.iter().map(|object| object.name.before));
     let tips = &BTreeSet::from_iter(objects.iter().map(|object| object.name.last)) - &continued;
-    let written = |tip: Point| ancestors(objects, [tip]).iter().map(|object| object.name.arrival).max();
-    let Some(newest) = tips.iter().copied().max_by_key(|tip| (written(*tip), *tip)) else { return Ok(Vec::new()) };
+    let arrival = |tip: Point| ancestors(objects, [tip]).iter().map(|object| object.name.arrival).max();
+    // Most tips are no history of their own, but the upload of a deposed leader. This one is none of those.
+    let Some(first) = tips.iter().copied().max_by_key(|tip| (arrival(*tip), *tip)) else {
+        return Ok(Abandoned::default());
+    };
+    let mut foreign = foreign_tips(log, objects, &tips, first).await?;
+    if foreign.is_empty() {
+        return Ok(Abandoned::default());
+    }
+    let choice = tips.iter().copied().find(|tip| chosen.contains(&HistoryId::of(*tip)));
+    let history = |tip: Point| History::new(ancestors(objects, [tip]));
+    let later = |a: Point, b: &Point| if history(*b).is_later_than(&history(a)) { *b } else { a };
+    let latest = choice.unwrap_or_else(|| foreign.iter().fold(first, later));
+    if latest != first {
+        foreign = foreign_tips(log, objects, &tips, latest).await?;
+    }
+    let mut undecided = Vec::from_iter(foreign.iter().copied().map(history));
+    undecided.retain(|other| choice.is_none() && !history(latest).is_later_than(other));
+    if !undecided.is_empty() {
+        undecided.push(history(latest));
+    }
+    let kept = BTreeSet::from_iter(ancestors(objects, &tips - &foreign).into_iter().map(|object| object.name));
+    Ok(Abandoned { objects: objects.extract_if(.., |object| !kept.contains(&object.name)).collect(), undecided })
+}
+
+/// The tips that belong to another history than `own`.
+async fn foreign_tips(
+    log: &StoredLog,
+    objects: &[Object],
+    tips: &BTreeSet<Point>,
+    own: Point,
+) -> anyhow::Result<BTreeSet<Point>> {
     let (mut foreign, mut unknown) = (BTreeSet::new(), Vec::new());
-    for tip in tips.iter().copied().filter(|tip| *tip != newest) {
-        match is_on_the_way(log, objects, tip.min(newest), tip.max(newest)).await? {
+    for tip in tips.iter().copied().filter(|tip| *tip != own) {
+        match is_on_the_way(log, objects, tip.min(own), tip.max(own)).await? {
             Some(false) => drop(foreign.insert(tip)),
-            None if tip > newest => unknown.push(tip),
+            None if tip > own => unknown.push(tip),
             _ => {}
         }
     }
-    if foreign.is_empty() {
-        return Ok(Vec::new());
+    if !foreign.is_empty() {
+        // These are older than the own history and still end later.
+        foreign.extend(unknown);
     }
-    // These are older than the newest history and still end later.
-    foreign.extend(unknown);
-    let kept = BTreeSet::from_iter(ancestors(objects, &tips - &foreign).into_iter().map(|object| object.name));
-    Ok(objects.extract_if(.., |object| !kept.contains(&object.name)).collect())
+    Ok(foreign)
 }
 
 /// The objects that lead to these points without a gap, from new to old.

@@ -1,6 +1,7 @@
 //! Finds the clusters and logs in a store, and reads their objects.
 
 use super::history::{self, Filling};
+use super::order::{History, HistoryId};
 use anyhow::{Context, bail};
 use bytes::Bytes;
 use dlog_core::{LogId, Offset};
@@ -43,6 +44,8 @@ pub struct StoredLog {
     pub fillings: Vec<Filling>,
     /// The offsets of the objects that are left out, because a later history has replaced them.
     pub abandoned: Option<Range<Offset>>,
+    /// The histories among which the operator must choose.
+    pub undecided: Vec<History>,
     /// The keys that the store has refused. These objects may be intact.
     pub refused: Arc<Mutex<BTreeSet<String>>>,
 }
@@ -96,16 +99,23 @@ async fn log_ids(store: &ObjectStore, cluster: &str) -> anyhow::Result<Vec<LogId
 }
 
 /// The logs of a cluster, in the order of their ids.
-pub async fn of_cluster(store: &ObjectStore, cluster: &str) -> anyhow::Result<Vec<StoredLog>> {
+pub async fn of_cluster(store: &ObjectStore, cluster: &str, chosen: &[HistoryId]) -> anyhow::Result<Vec<StoredLog>> {
     let ids = log_ids(store, cluster).await?;
-    let listed = concurrent::run(ids.into_iter().map(|id| StoredLog::list(store.clone(), cluster.to_owned(), id)));
+    let listed = concurrent::run(
+        ids.into_iter().map(|id| StoredLog::list(store.clone(), cluster.to_owned(), id, chosen.to_vec())),
+    );
     let mut logs = Vec::from_iter(listed.await?.into_iter().flatten());
     logs.sort_by_key(|log| log.id);
     Ok(logs)
 }
 
 impl StoredLog {
-    async fn list(store: ObjectStore, cluster: String, id: LogId) -> anyhow::Result<Option<StoredLog>> {
+    async fn list(
+        store: ObjectStore,
+        cluster: String,
+        id: LogId,
+        chosen: Vec<HistoryId>,
+    ) -> anyhow::Result<Option<StoredLog>> {
         let folder = format!("{cluster}/{}", keys::log(id));
         let listed = patiently(true, || store.list(&folder, "")).await.context("can't list the store")?;
         let mut objects = Vec::from_iter(listed.iter().filter_map(Object::of));
@@ -118,10 +128,12 @@ impl StoredLog {
             spares: Vec::new(),
             fillings: Vec::new(),
             abandoned: None,
+            undecided: Vec::new(),
             refused: Arc::default(),
         };
-        let abandoned = history::split_off_abandoned(&log, &mut objects).await?;
-        (log.fillings, log.abandoned) = history::fill_gaps(&log, &objects, abandoned).await?;
+        let abandoned = history::split_off_abandoned(&log, &mut objects, &chosen).await?;
+        log.undecided = abandoned.undecided;
+        (log.fillings, log.abandoned) = history::fill_gaps(&log, &objects, abandoned.objects).await?;
         let Some(end) = objects.last().map(|object| object.name.last) else { return Ok(None) };
         log.chain = Chain::back_from(end, Offset::ZERO, objects.iter().copied()).objects;
         objects.retain(|spare| log.chain.binary_search_by_key(&spare.name, |object| object.name).is_err());
