@@ -34,7 +34,7 @@ pub enum StorageError {
     },
     /// A sync failed. It is unknown which unsynced bytes of the file are on the disk, and a second
     /// sync may succeed although they are lost.
-    #[error("sync of {path} failed: {source}; the process must exit, and the data will be recovered at the next start")]
+    #[error("sync of {} failed: {source}; {}", named(.path), after_sync(.source))]
     SyncFailed {
         /// The file or folder.
         path: String,
@@ -142,6 +142,18 @@ fn place(index: &Option<LogIndex>, offset: &Option<Offset>) -> String {
     }
 }
 
+/// Paths are relative to the data directory.
+fn named(path: &str) -> &str {
+    if path.is_empty() { "the data directory" } else { path }
+}
+
+fn after_sync(error: &io::Error) -> &'static str {
+    if matches!(Errno::from_io_error(error), Some(Errno::INVAL | Errno::NOTSUP | Errno::NOSYS)) {
+        return "its file system can't sync, and so is unsuitable: use a local one, such as ext4 or XFS";
+    }
+    "the process must exit, and the data will be recovered at the next start"
+}
+
 impl StorageError {
     /// The error of an operation `op` on `path`; a full disk or an exhausted quota becomes
     /// [`StorageError::Full`].
@@ -213,6 +225,13 @@ mod tests {
     fn too_few_file_handles_are_no_failing_disk() {
         let error = StorageError::sync("shard-0/journal", Errno::MFILE.into()).to_string();
         assert!(error.contains("raise the hard limit of file handles") && !error.contains("disk"), "{error}");
+    }
+
+    #[test]
+    fn a_file_system_that_cannot_sync_promises_no_recovery() {
+        let error = StorageError::sync("", Errno::INVAL.into()).to_string();
+        assert!(error.starts_with("sync of the data directory failed") && error.contains("unsuitable"), "{error}");
+        assert!(StorageError::sync("shard-0", Errno::IO.into()).to_string().contains("will be recovered"));
     }
 
     #[test]
