@@ -54,10 +54,9 @@ const edit = (topic, key) => dialog(key ? `Edit ${key}` : "Add a setting", [
 
 // Nodes of version 0.2 don't name the defaults, and then nothing is marked.
 function rows(topic) {
-  const { config, config_defaults: defaults, config_notes: notes = {} } = topic;
+  const { config, config_defaults: defaults, config_notes: notes = {}, config_inherited: inherited = [] } = topic;
   const isSet = (key) => Boolean(defaults) && !defaults.includes(key);
-  const inherited = (config["inherited.keys"] ?? "").split(",");
-  return Object.keys(config).filter((key) => !key.startsWith("inherited.")).sort((a, b) => isSet(b) - isSet(a)).map((key) => [
+  return Object.keys(config).sort((a, b) => isSet(b) - isSet(a)).map((key) => [
     h("code", {}, key),
     [h(isSet(key) ? "code.set" : "code", {}, visible(config[key])), notes[key] && h("small.note", {}, notes[key])],
     h("span.quiet", {}, meaning(key, config[key])),

@@ -58,6 +58,7 @@ use dlog_core::limits::LOGIN_REFUSAL_DELAY;
 use dlog_format::schemas::Registry;
 use dlog_format::schemas::settings::RegistryConfig;
 use dlog_memory::Memory;
+use dlog_memory::budget::CHILD_BYTES_MAX;
 use dlog_protocol::bearer::Bearer;
 use dlog_protocol::token::NotAToken;
 use dlog_registry::SchemaRegistry;
@@ -106,6 +107,8 @@ pub struct Host {
     pub cluster_name: String,
     pub level: Level,
     pub memory: Arc<Memory>,
+    /// The bytes that each child process may use.
+    pub child_memory: u64,
     /// Ends the gateway's streams when it is cancelled.
     pub closing: CancellationToken,
 }
@@ -139,18 +142,19 @@ pub struct Gateway {
     schemas: Option<SchemaRegistry>,
     decodings: Arc<Semaphore>,
     decoders: Arc<Semaphore>,
+    child_memory: u64,
 }
 
 impl Gateway {
     /// Creates the gateway of a running node.
     pub fn of_node(host: Host, HttpConfig { mode, origins, registry }: &HttpConfig) -> Gateway {
-        let Host { address, router, advertised, cluster, cluster_name, level, memory, closing } = host;
+        let Host { address, router, advertised, cluster, cluster_name, level, memory, child_memory, closing } = host;
         let mut options = ClientOptions::new([address]).with_timeout(TIMEOUT);
         options.cluster_id = Some(cluster);
         let own = Client::routed(options.clone(), None, Some(router.clone())).expect("it has a server");
         let callers = Callers::new(own, Some((options, router)));
         let guard = Guard::new(origins, &Vec::from_iter(advertised.iter().map(String::as_str)));
-        let gateway = Gateway::new(callers, Cookie::of_cluster(cluster), cluster_name, registry.clone());
+        let gateway = Gateway::new(callers, Cookie::of_cluster(cluster), cluster_name, registry.clone(), child_memory);
         Gateway { mode: *mode, guard, level, closing, memory, ..gateway }
     }
 
@@ -160,12 +164,18 @@ impl Gateway {
     /// If the cluster doesn't answer.
     pub async fn of_client(client: Client, port: u16, registry: RegistryConfig) -> Result<Gateway, Error> {
         let name = client.admin().metadata(&[], false).await?.cluster_name;
-        Ok(Gateway::new(Callers::new(client, None), Cookie::of_console(port), name, registry))
+        Ok(Gateway::new(Callers::new(client, None), Cookie::of_console(port), name, registry, CHILD_BYTES_MAX))
     }
 
-    fn new(callers: Callers, cookie: Cookie, cluster_name: String, registry: RegistryConfig) -> Gateway {
+    fn new(
+        callers: Callers,
+        cookie: Cookie,
+        cluster_name: String,
+        registry: RegistryConfig,
+        child_memory: u64,
+    ) -> Gateway {
         let limit = |most| Arc::new(Semaphore::new(most));
-        let parser = Arc::new(ChildParser::default());
+        let parser = Arc::new(ChildParser::new(child_memory));
         let (registry, schemas) = SchemaRegistry::new(registry, parser, dlog_registry::Host::Gateway, 2 * TIMEOUT);
         Gateway {
             mode: HttpMode::On,
@@ -189,6 +199,7 @@ impl Gateway {
             schemas,
             decodings: limit(DECODINGS_MAX),
             decoders: limit(1),
+            child_memory,
         }
     }
 
@@ -198,7 +209,9 @@ impl Gateway {
             authenticator.admitted();
         }
         let switched_off = |text| Err(Problem::new(StatusCode::NOT_FOUND, ErrorCode::Unsupported, text));
-        match (self.mode, console::answer(&head.method, head.uri.path(), &head.headers)) {
+        let is_registry = registry::is_asked(head);
+        let file = console::answer(&head.method, head.uri.path(), &head.headers).filter(|_| !is_registry);
+        match (self.mode, file) {
             (HttpMode::Off, _) => return switched_off("this node has HTTP switched off (--http off)"),
             (HttpMode::Api, Some(_)) => return switched_off("this node has its console switched off (--http api)"),
             (HttpMode::On, Some(file)) => return Ok(file),
@@ -208,7 +221,6 @@ impl Gateway {
             return Ok(allowed);
         }
         self.guard.check_site(head)?;
-        let is_registry = dlog_registry::api::has_path(head.uri.path());
         let route = (!is_registry).then(|| routes::find(&head.method, head.uri.path())).transpose()?;
         let mut credentials = session::credentials(head);
         // A page under a foreign host name has no cookie, so the name matters only without authentication.

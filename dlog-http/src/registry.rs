@@ -20,6 +20,13 @@ const TIME_MAX: Duration = Duration::from_secs(25);
 /// How many copies of a schema a request holds.
 const COPIES: usize = 4;
 
+/// Whether the request is for the registry. Programs ask for `/` to see that it is up, and browsers for the console.
+pub fn is_asked(head: &Parts) -> bool {
+    let accepts = |kind| names(&head.headers, "accept", kind);
+    let wants_json = (accepts(JSON) || accepts(MEDIA_TYPE)) && !accepts("text/html");
+    api::has_path(head.uri.path()) || (head.uri.path() == "/" && wants_json)
+}
+
 /// The topic that the caller must be allowed to read.
 ///
 /// # Errors
@@ -65,7 +72,7 @@ fn refusal(head: &Parts, refusal: &Refusal) -> HttpResponse {
 
 /// The answer to a request outside of `/v1` that the gateway itself refuses.
 pub fn response_to(head: &Parts, problem: Problem) -> HttpResponse {
-    if api::has_path(head.uri.path()) {
+    if is_asked(head) {
         return refusal(head, &problem.into());
     }
     // It may be a call of a newer client of registries, or a mistake in a call of the gateway.

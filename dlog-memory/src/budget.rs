@@ -9,6 +9,8 @@ use dlog_core::limits::{self, MIB};
 
 /// A smaller budget is divided like this one, since the fixed parts don't shrink.
 pub const BYTES_MIN: u64 = 256 * MIB as u64;
+/// The most memory that a child process gets.
+pub const CHILD_BYTES_MAX: u64 = 512 * MIB as u64;
 /// The memory with which a shard has its whole cache.
 const BYTES_PER_SHARD: usize = 512 * MIB;
 
@@ -70,6 +72,12 @@ impl Budget {
     /// The most uploads at once. Each takes up to 64 MiB.
     pub fn uploads_max(self) -> usize {
         self.one_for_each(16 * 64 * MIB)
+    }
+
+    /// The limit of each of the two processes that parse schemas and decode records. The system counts
+    /// their memory as the node's.
+    pub fn of_child_process(self) -> u64 {
+        (self.bytes() / 8).clamp(64 * MIB as u64, CHILD_BYTES_MAX)
     }
 
     fn one_for_each(self, bytes: usize) -> usize {

@@ -45,6 +45,7 @@ impl SchemaRegistry {
             ("GET", ["subjects", subject, "versions", version, "schema"]) => {
                 return reads::version(&call, subject, version).await.map(text_of);
             }
+            ("GET", [""]) => Ok(Value::Object(serde_json::Map::new())),
             ("GET", ["schemas"]) => reads::schemas(&call).await,
             ("GET", ["schemas", "types"]) => Ok(Value::from(["AVRO", "JSON", "PROTOBUF"])),
             ("GET", ["schemas", "ids", id]) => reads::by_id(&call, id).await,

@@ -49,12 +49,24 @@ pub struct TopicJson<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     config_defaults: Option<Vec<String>>,
+    /// The settings in `config` whose values are the cluster's defaults for new topics
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    config_inherited: Option<Vec<&'a str>>,
     partitions: Vec<PartitionJson<'a>>,
 }
 
 #[derive(Serialize, ToSchema)]
 #[schema(as = Settings)]
 pub struct SettingsJson(pub BTreeMap<String, String>);
+
+impl SettingsJson {
+    /// Leaves out the notes on inherited values, which nobody sets.
+    pub fn of_topic(mut config: BTreeMap<String, String>) -> SettingsJson {
+        config.retain(|key, _| !inherited::SETTINGS.contains(&key.as_str()));
+        SettingsJson(config)
+    }
+}
 
 #[derive(Serialize, ToSchema)]
 #[schema(as = Partition)]
@@ -130,10 +142,13 @@ impl<'a> TopicSummaryJson<'a> {
 
 impl<'a> TopicJson<'a> {
     pub fn new(topic: &'a TopicDescription) -> Self {
+        let inherited =
+            Vec::from_iter(topic.config.keys().map(String::as_str).filter(|key| inherited::has(&topic.config, key)));
         TopicJson {
             name: &topic.name,
             id: topic.id,
-            config: SettingsJson(topic.config.clone()),
+            config: SettingsJson::of_topic(topic.config.clone()),
+            config_inherited: (!inherited.is_empty()).then_some(inherited),
             config_notes: (!topic.config_notes.is_empty()).then(|| SettingsJson(topic.config_notes.clone())),
             config_defaults: None,
             partitions: topic.partitions.iter().map(|partition| PartitionJson::new(None, partition)).collect(),

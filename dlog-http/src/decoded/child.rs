@@ -128,9 +128,10 @@ pub fn decode_piped() -> anyhow::Result<()> {
 /// The JSON of each record of the job.
 pub async fn run(gateway: &Gateway, job: Job) -> Result<Vec<Vec<u8>>, Problem> {
     let permit = wait_for(&gateway.decoders, "requests that decode").await?;
+    let memory = gateway.child_memory;
     let work = move || {
         let _permit = permit;
-        answers(&mut child::command("decode-piped")?, &job, TIME_MAX)
+        answers(&mut child::command("decode-piped", memory)?, &job, TIME_MAX)
     };
     let answers = tokio::task::spawn_blocking(work).await.map_err(io::Error::other).and_then(|answers| answers);
     answers.map_err(|error| Problem::unavailable(&format!("can't start the process that decodes: {error}")))

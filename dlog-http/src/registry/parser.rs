@@ -22,7 +22,9 @@ const IDLE_MAX: Duration = Duration::from_secs(5);
 pub struct ChildParser {
     /// Whoever has the lock has the only child.
     idle: Arc<Mutex<Option<Running>>>,
-    command: fn() -> io::Result<Command>,
+    /// Takes the memory that the child may use.
+    command: fn(u64) -> io::Result<Command>,
+    memory: u64,
     job_time_max: Duration,
 }
 
@@ -67,13 +69,12 @@ impl Running {
     }
 }
 
-impl Default for ChildParser {
-    fn default() -> ChildParser {
-        ChildParser { idle: Arc::default(), command: || child::command("parse-piped"), job_time_max: JOB_TIME_MAX }
-    }
-}
-
 impl ChildParser {
+    pub fn new(memory: u64) -> ChildParser {
+        let command = |memory| child::command("parse-piped", memory);
+        ChildParser { idle: Arc::default(), command, memory, job_time_max: JOB_TIME_MAX }
+    }
+
     async fn outcomes(&self, tasks: Vec<Task>) -> Result<Vec<Outcome>, Refusal> {
         let unavailable = |why: String| Code::Unavailable.refusal(format!("the process that parses schemas {why}"));
         let mut idle =
@@ -82,7 +83,7 @@ impl ChildParser {
         job.push(b'\n');
         loop {
             let is_new = idle.is_none();
-            let running = idle.take().map_or_else(|| (self.command)().and_then(Running::start), Ok);
+            let running = idle.take().map_or_else(|| (self.command)(self.memory).and_then(Running::start), Ok);
             let mut running = running.map_err(|error| unavailable(format!("doesn't start: {error}")))?;
             let outcomes = timeout(self.job_time_max, running.work(&job, count)).await;
             let outcomes = outcomes.map_err(|_| unavailable("took too long; try again".to_owned()))?;
@@ -151,13 +152,10 @@ mod tests {
 
     #[tokio::test]
     async fn only_the_crash_of_a_new_child_ends_the_outcomes_and_a_timeout_is_none() {
-        let command = || shell(r#"read job; printf '{"Failed":"a"}\n{"cut'; kill -9 $$"#);
-        let crashing = ChildParser { command, ..ChildParser::default() };
+        let command = |_| shell(r#"read job; printf '{"Failed":"a"}\n{"cut'; kill -9 $$"#);
+        let crashing = ChildParser { command, ..ChildParser::new(0) };
         assert_eq!([run(&crashing, 1).await, run(&crashing, 1).await, run(&crashing, 2).await], [Ok(1); 3]);
-        let (command, job_time_max) = (|| shell("exec sleep 60"), Duration::from_millis(100));
-        assert_eq!(
-            run(&ChildParser { command, job_time_max, ..ChildParser::default() }, 1).await,
-            Err(Code::Unavailable)
-        );
+        let (command, job_time_max) = (|_| shell("exec sleep 60"), Duration::from_millis(100));
+        assert_eq!(run(&ChildParser { command, job_time_max, ..ChildParser::new(0) }, 1).await, Err(Code::Unavailable));
     }
 }

@@ -8,6 +8,7 @@ use crate::numbers;
 use boon::{Compiler, Format, Schemas};
 use serde_json::{Map, Value, json};
 use std::cell::RefCell;
+use std::collections::HashSet;
 use std::error::Error;
 use std::sync::Arc;
 
@@ -23,9 +24,13 @@ thread_local! {
     static CURRENT: RefCell<Arc<Rules>> = RefCell::default();
 }
 
-/// Each with the value of its keyword, and in the order of [`FORMATS`].
 #[derive(Default)]
-pub struct Rules(Vec<(Value, Rule)>);
+pub struct Rules {
+    /// Each with the value of its keyword, and in the order of [`FORMATS`].
+    own: Vec<(Value, Rule)>,
+    /// The values that the library checks. To find that out takes long for some patterns.
+    left: HashSet<Value>,
+}
 
 enum Rule {
     MultipleOf(String),
@@ -33,7 +38,7 @@ enum Rule {
 }
 
 fn check<const INDEX: usize>(value: &Value) -> Result<(), Box<dyn Error>> {
-    CURRENT.with_borrow(|rules| match (rules.0.get(INDEX), value) {
+    CURRENT.with_borrow(|rules| match (rules.own.get(INDEX), value) {
         (Some((_, Rule::MultipleOf(divisor))), Value::Number(it)) if !numbers::is_multiple(it.as_str(), divisor) => {
             Err(format!("is not a multiple of {divisor}").into())
         }
@@ -105,11 +110,15 @@ impl Rules {
     }
 
     fn replace(&mut self, schema: &mut Map<String, Value>, keyword: &str) -> Option<()> {
-        let value = schema.get(keyword)?;
-        let index = self.0.iter().position(|(known, _)| known == value).unwrap_or(self.0.len());
+        let value = schema.get(keyword).filter(|value| !self.left.contains(*value))?;
+        let index = self.own.iter().position(|(known, _)| known == value).unwrap_or(self.own.len());
         let format = FORMATS.get(index)?;
-        if index == self.0.len() {
-            self.0.push((value.clone(), Rule::of(keyword, value)?));
+        if index == self.own.len() {
+            let Some(rule) = Rule::of(keyword, value) else {
+                self.left.insert(value.clone());
+                return None;
+            };
+            self.own.push((value.clone(), rule));
         }
         schema.entry("allOf").or_insert_with(|| json!([])).as_array_mut()?.push(json!({"format": format.name}));
         schema.remove(keyword).map(drop)

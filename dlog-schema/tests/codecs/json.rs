@@ -45,6 +45,8 @@ fn multiples_and_patterns_are_judged_as_in_java() {
             "/enum",
         ),
         (&format!(r#"{new},"pattern":"^(?=\\p{{L}})""#), r#""é""#, r#""1""#, "does not match"),
+        // It is above the size that the library's regex may have.
+        (r#""pattern":"^[\\p{L} ]{1,255}$""#, r#""é a""#, r#""1""#, "does not match"),
         (r#""const":{"multipleOf":0.5}"#, r#"{"multipleOf":0.5}"#, "1", "const"),
     ] {
         let codec = compile(Kind::Json, &format!("{{{keywords}}}"), &[]).expect("it is not read");

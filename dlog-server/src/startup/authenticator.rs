@@ -25,6 +25,7 @@ pub fn gateway(context: &Arc<NodeContext>, http: &HttpConfig, closing: Cancellat
         cluster_name: context.config().cluster_name.clone(),
         level: Box::new(move || node.catalogue().level()),
         memory: Arc::clone(context.memory()),
+        child_memory: context.config().memory.of_child_process(),
         closing,
     };
     Gateway::of_node(host, http)

@@ -3,8 +3,10 @@
 use super::{Api, avro, compact, record};
 use crate::gaps::run;
 use dlog_cluster_tests::http::Http;
-use dlog_cluster_tests::{Cluster, Turn};
+use dlog_cluster_tests::{Cluster, Turn, wait};
 use serde_json::{Value, json};
+use std::fs;
+use std::path::PathBuf;
 
 const NONE: &Value = &Value::Null;
 
@@ -403,4 +405,41 @@ fn a_restore_refuses_records_whose_ids_mean_other_schemas() {
     assert_eq!(run(&target, "consume orders --decode").text(), "{\"total\":120}\n");
     restore(" --topic orders --as again").expect_code(0);
     [source, target].into_iter().for_each(Cluster::finish);
+}
+
+#[test]
+fn the_parser_has_a_share_of_the_budget_and_ends_before_the_node() {
+    let turn = Turn::take("registry-memory");
+    let mut cluster = Cluster::start_with(&turn, 1, &["--memory", "512MiB"]);
+    let (mut api, mut round) = (Api::of(&cluster.nodes[0]), 0);
+    let (limits, score) = wait::until("a parser runs", wait::LONG, || {
+        round += 1;
+        api.register(&format!("s{round}"), &proto(&format!("message M{round} {{ int32 a = 1; }}")));
+        let child = child_of(cluster.nodes[0].process().pid())?;
+        fs::read_to_string(child.join("limits")).ok().zip(fs::read_to_string(child.join("oom_score_adj")).ok())
+    });
+    assert!(limits.lines().any(|line| line.starts_with("Max data size") && line.contains(" 67108864 ")), "{limits}");
+    assert_eq!(score.trim(), "1000");
+
+    // The first is above the size of the validator's regex, and the second takes it long.
+    for (most, count) in [(255, 1), (100, 20)] {
+        let name = json!({"type": "string", "pattern": format!("^[\\p{{L}} ]{{1,{most}}}$")});
+        let properties = Value::from_iter((0..count).map(|number| (format!("p{number}"), name.clone())));
+        let schema = json!({"type": "object", "properties": properties}).to_string();
+        api.register(&format!("names{most}"), &json!({"schemaType": "JSON", "schema": schema}));
+    }
+
+    let mut http = Http::to(&cluster.nodes[0]);
+    assert_eq!(http.ask("GET /", "Accept: application/vnd.schemaregistry.v1+json\r\n", "").json(200), json!({}));
+    let page = http.ask("GET /", "Accept: text/html, application/json\r\n", "");
+    assert_eq!(page.header("content-type"), Some("text/html; charset=utf-8"));
+    cluster.finish();
+}
+
+/// The folder in `/proc` of a child of this process.
+fn child_of(parent: u32) -> Option<PathBuf> {
+    let is_child = |dir: &PathBuf| {
+        fs::read_to_string(dir.join("status")).is_ok_and(|status| status.contains(&format!("\nPPid:\t{parent}\n")))
+    };
+    fs::read_dir("/proc").ok()?.flatten().map(|entry| entry.path()).find(is_child)
 }
