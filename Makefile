@@ -60,7 +60,7 @@ stress: build ## repeat cluster tests beside busy cores, with pauses of nodes (T
 lint: ## check formatting, house rules, dependencies, licences, clippy and documentation
 	@scripts/test/lint.sh
 
-dist: notices ## build the optimised binary, target/dist/dlog (about 50 minutes on two slow cores)
+dist: notices ## build the optimised binary, target/dist/dlog (docs/install.md has the time)
 	@scripts/setup.sh --tools
 	full=$$(scripts/build/rocksdb.sh --full) && ROCKSDB_LIB_DIR=$$full ROCKSDB_STATIC=1 \
 		$(CARGO) build --locked --profile dist -p dlog-server --bin dlog
