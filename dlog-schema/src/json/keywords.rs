@@ -8,7 +8,7 @@ use crate::numbers;
 use boon::{Compiler, Format, Schemas};
 use serde_json::{Map, Value, json};
 use std::cell::RefCell;
-use std::collections::HashSet;
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::sync::Arc;
 
@@ -28,8 +28,8 @@ thread_local! {
 pub struct Rules {
     /// Each with the value of its keyword, and in the order of [`FORMATS`].
     own: Vec<(Value, Rule)>,
-    /// The values that the library checks. To find that out takes long for some patterns.
-    left: HashSet<Value>,
+    /// The texts of the values that the library checks. To find that out takes long for some patterns.
+    left: BTreeSet<String>,
 }
 
 enum Rule {
@@ -110,12 +110,12 @@ impl Rules {
     }
 
     fn replace(&mut self, schema: &mut Map<String, Value>, keyword: &str) -> Option<()> {
-        let value = schema.get(keyword).filter(|value| !self.left.contains(*value))?;
+        let value = schema.get(keyword).filter(|value| !self.left.contains(&value.to_string()))?;
         let index = self.own.iter().position(|(known, _)| known == value).unwrap_or(self.own.len());
         let format = FORMATS.get(index)?;
         if index == self.own.len() {
             let Some(rule) = Rule::of(keyword, value) else {
-                self.left.insert(value.clone());
+                self.left.insert(value.to_string());
                 return None;
             };
             self.own.push((value.clone(), rule));
