@@ -6,16 +6,19 @@ pub mod groups;
 use crate::auth::Auth;
 use crate::base::clock::Clock;
 use crate::base::config::{ClientListener, DISK_STALL, NodeConfig};
+use crate::base::names::Names;
 use crate::cluster::readiness::{Readiness, Running};
 use crate::peer::pool::PeerPool;
 use crate::shard::ShardHandle;
 use crate::shard::inbox::{Inbox, ShardMessage};
+use crate::shard::replicas::current::CatalogueReads;
 use crate::shard::replicas::{ReplicaHandle, ReplicaProgress, Replicas};
 use crate::state::context::NodeContext;
 use crate::state::group_zero::GroupZero;
 use crate::state::groups::Groups;
 use crate::state::groups::states::States;
 use crate::state::ids::Ids;
+use crate::tier::Tier;
 use bytes::Bytes;
 use dlog_consensus::{Appended, Proposal, Reply, Role};
 use dlog_core::error::ErrorDetail;
@@ -163,6 +166,20 @@ pub fn leading(replica: ReplicaId) -> ReplicaProgress {
     ReplicaProgress { term: TERM, role: Role::Leader, leader: Some(replica), ..ReplicaProgress::default() }
 }
 
+/// A replica of group 0 that confirms each read, and knows no leader for commands.
+fn group_zero() -> ReplicaHandle {
+    let (inbox, mut queue) = Inbox::new();
+    std::thread::spawn(move || {
+        while let Some(message) = queue.blocking_recv() {
+            if let ShardMessage::ReadIndex { reply, .. } = message {
+                let _ = reply.send(Ok(Reply::ReadIndex { high_watermark: Offset::ZERO, index: LogIndex::ZERO }));
+            }
+        }
+    });
+    let progress = watch::channel(ReplicaProgress::default()).1;
+    ReplicaHandle::new(LogId::GROUP_ZERO, ReplicaId::new(NodeId(1), 0), inbox, progress, None)
+}
+
 /// Coordinators with a state store of their own.
 fn groups_in(dir: &Path) -> Arc<Groups> {
     let database = StateDatabase::open(&dir.join("state")).expect("a state store");
@@ -184,14 +201,16 @@ impl PlayedNode {
 
         let (inbox, queue) = Inbox::new();
         let (progress, progress_watch) = watch::channel(leading(replica));
-        let replicas = Arc::new(Replicas::default());
+        let (catalogue, catalogue_watch) = watch::channel(Arc::new(known));
+        let reads = CatalogueReads::new(catalogue_watch.clone(), watch::channel(LogIndex::ZERO).1);
+        let replicas = Arc::new(Replicas::new(Names::default(), reads, Tier::default()));
+        replicas.insert(Arc::new(group_zero()));
         let handle = ReplicaHandle::new(partition.log, replica, inbox.clone(), progress_watch, Some(log.reader()));
         replicas.insert(Arc::new(handle));
         let (at, held, refusals) = Default::default();
         let shard = Arc::new(Mutex::new(Shard { log, at, progress: Some(progress), hold: false, held, refusals }));
         Shard::play(Arc::clone(&shard), queue);
 
-        let (catalogue, catalogue_watch) = watch::channel(Arc::new(known));
         let peers =
             Arc::new(PeerPool::new(CLUSTER, NodeId(1), Arc::default(), Auth::new(None, None, Default::default())));
         let handle = ShardHandle {

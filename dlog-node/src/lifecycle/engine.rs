@@ -14,6 +14,7 @@ use crate::shard::confirmation::Confirmation;
 use crate::shard::inbox::{Inbox, NewReplica, ShardMessage};
 use crate::shard::outbox::Outboxes;
 use crate::shard::replicas::Replicas;
+use crate::shard::replicas::current::CatalogueReads;
 use crate::shard::scrub::Scrub;
 use crate::shard::start::{self, ShardThreads};
 use crate::shard::synced::SyncedGroups;
@@ -139,7 +140,7 @@ pub fn start(
     let (machine, catalogue, applied) = CatalogueMachine::new(store, group_zero_inbox, disk_senders.clone())?;
     check_catalogue(config, &catalogue.borrow())?;
     crate::base::journal_dir::settle(config, identity, disk, catalogue.borrow().level())?;
-    let replicas = open_replicas(config, identity, disk, Names::new(catalogue.clone()), metrics)?;
+    let replicas = open_replicas(config, identity, disk, (&catalogue, &applied), metrics)?;
     let (catalogue_sender, catalogue_queue) = mpsc::channel();
     let (coordinators_sender, coordinators_queue) = mpsc::channel();
     let apply = ApplySenders { catalogue: catalogue_sender, coordinators: coordinators_sender };
@@ -193,10 +194,11 @@ fn open_replicas(
     config: &NodeConfig,
     identity: &Identity,
     disk: &OsDisk,
-    names: Names,
+    (catalogue, applied): (&watch::Receiver<Arc<Catalogue>>, &AppliedWatch),
     metrics: &Arc<Metrics>,
 ) -> anyhow::Result<Arc<Replicas>> {
-    let replicas = Replicas::new(names, Tier::start(config, identity.cluster, metrics)?);
+    let reads = CatalogueReads::new(catalogue.clone(), applied.clone());
+    let replicas = Replicas::new(Names::new(catalogue.clone()), reads, Tier::start(config, identity.cluster, metrics)?);
     match timers::load(disk, identity.cluster) {
         Ok(loaded) => *replicas.timers.lock() = loaded,
         Err(error) => tracing::warn!(%error, "the timers can't be read, so retention may be late by one period"),

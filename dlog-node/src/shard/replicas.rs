@@ -2,6 +2,7 @@
 //! progress. [`read`](super::read) reads its log.
 
 pub mod compaction;
+pub mod current;
 pub mod ends;
 pub mod tiered;
 mod transactions;
@@ -14,6 +15,7 @@ use crate::shard::repair::RepairMessage;
 use crate::tier::Tier;
 use compaction::Cleaning;
 pub use compaction::CompactionStatus;
+use current::CatalogueReads;
 pub use dlog_consensus::ReplicaProgress;
 use dlog_consensus::Role;
 use dlog_core::table::Coverage;
@@ -185,6 +187,7 @@ impl ReplicaHandle {
 pub struct Replicas {
     /// The names of partitions and nodes, for log messages.
     pub names: Names,
+    catalogue_reads: CatalogueReads,
     by_log: RwLock<BTreeMap<LogId, Arc<ReplicaHandle>>>,
     /// Replicas without a reader. The flusher checks only these.
     unread: Mutex<BTreeMap<ReplicaId, Arc<ReplicaHandle>>>,
@@ -202,8 +205,8 @@ pub struct Replicas {
 }
 
 impl Replicas {
-    pub fn new(names: Names, tier: Tier) -> Replicas {
-        Replicas { names, tier: Arc::new(tier), ..Replicas::default() }
+    pub fn new(names: Names, catalogue_reads: CatalogueReads, tier: Tier) -> Replicas {
+        Replicas { names, catalogue_reads, tier: Arc::new(tier), ..Replicas::default() }
     }
 
     /// The replica of a log, if this node has one.

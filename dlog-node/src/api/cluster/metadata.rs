@@ -188,13 +188,13 @@ impl Metadata {
     /// As [`Metadata::catch_up`], but waits as long as the change that follows would.
     ///
     /// # Errors
-    /// Those of group 0.
+    /// `timeout`.
     pub async fn catch_up_for_change(&self, asked: Instant) -> Result<(), ErrorDetail> {
-        // Other requests share the short wait, and must not be held up by the long one.
-        match self.catch_up(asked).await {
-            Ok(()) => Ok(()),
-            Err(_) => admin::barrier(&self.context, admin::COMMAND_TIMEOUT).await,
+        let mut caught_up = self.context.replicas.current_catalogue(asked).await;
+        while caught_up.is_err() && asked.elapsed() < admin::COMMAND_TIMEOUT {
+            caught_up = self.context.replicas.current_catalogue(Instant::now()).await;
         }
+        caught_up.map(drop)
     }
 
     /// Whether the cluster has this level. A node that is behind catches up before it says no.

@@ -1,0 +1,91 @@
+//! A catalogue that has every change which was acknowledged before it was asked for. The node's own
+//! copy may be of any age: it stands still while the link to group 0's leader is cut.
+
+use super::Replicas;
+use crate::shard::inbox::ShardMessage;
+use dlog_consensus::Reply;
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::{LogId, LogIndex};
+use dlog_replication::Catalogue;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{Mutex, oneshot, watch};
+use tokio::time::{Instant, sleep, timeout};
+
+/// The longest round. It covers an election.
+pub const ROUND_TIMEOUT: Duration = Duration::from_secs(4);
+/// The pause between two questions while group 0 has no leader.
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
+
+/// This node's copy of the catalogue, and the last round that asked how far it must be.
+pub struct CatalogueReads {
+    catalogue: watch::Receiver<Arc<Catalogue>>,
+    /// It also counts the entries that change nothing.
+    applied: watch::Receiver<LogIndex>,
+    /// The lock is held during a round.
+    last: Mutex<Option<Round>>,
+}
+
+#[derive(Clone, Copy)]
+enum Round {
+    Succeeded { began: Instant },
+    Failed { ended: Instant },
+}
+
+impl CatalogueReads {
+    pub fn new(catalogue: watch::Receiver<Arc<Catalogue>>, applied: watch::Receiver<LogIndex>) -> CatalogueReads {
+        CatalogueReads { catalogue, applied, last: Mutex::default() }
+    }
+}
+
+impl Default for CatalogueReads {
+    fn default() -> CatalogueReads {
+        CatalogueReads::new(watch::channel(Arc::default()).1, watch::channel(LogIndex::ZERO).1)
+    }
+}
+
+impl Replicas {
+    /// The catalogue with all changes that were acknowledged before `asked`. It costs a read index of
+    /// group 0, and no entry. Callers that wait together share a round, also one that fails.
+    ///
+    /// # Errors
+    /// `timeout` if group 0 has no majority, or its leader doesn't reach this node.
+    pub async fn current_catalogue(&self, asked: Instant) -> Result<Arc<Catalogue>, ErrorDetail> {
+        let mut last = self.catalogue_reads.last.lock().await;
+        let round = match *last {
+            // A round that began earlier may have missed a change.
+            Some(round @ Round::Succeeded { began }) if began > asked => round,
+            Some(round @ Round::Failed { ended }) if ended > asked => round,
+            _ => *last.insert(self.round().await),
+        };
+        if let Round::Failed { .. } = round {
+            let text = "the metadata group did not confirm this node's copy of the metadata in time; `dlog cluster \
+                        health` shows what is wrong";
+            return Err(ErrorDetail::rejected(ErrorCode::Timeout, Stage::Service, text));
+        }
+        Ok(Arc::clone(&self.catalogue_reads.catalogue.borrow()))
+    }
+
+    async fn round(&self) -> Round {
+        let (began, mut applied) = (Instant::now(), self.catalogue_reads.applied.clone());
+        let catch_up = async {
+            loop {
+                match self.read_index_of_group_zero().await {
+                    Some(index) => return applied.wait_for(|applied| *applied >= index).await.is_ok(),
+                    None => sleep(RETRY_PAUSE).await,
+                }
+            }
+        };
+        match timeout(ROUND_TIMEOUT, catch_up).await {
+            Ok(true) => Round::Succeeded { began },
+            Ok(false) | Err(_) => Round::Failed { ended: Instant::now() },
+        }
+    }
+
+    async fn read_index_of_group_zero(&self) -> Option<LogIndex> {
+        let (handle, (reply, answer)) = (self.get(LogId::GROUP_ZERO)?, oneshot::channel());
+        handle.inbox.send(ShardMessage::ReadIndex { replica: handle.replica, reply });
+        let Ok(Ok(Reply::ReadIndex { index, .. })) = answer.await else { return None };
+        Some(index)
+    }
+}
