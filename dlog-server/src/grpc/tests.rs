@@ -175,7 +175,7 @@ async fn a_stream_at_the_tail_goes_on() {
     let mut next = marks.next_offset;
     for _ in 0..50 {
         append(&node, 3, 1).await;
-        while next < node.context.all_replicas()[0].progress().high_watermark.0 {
+        while next < node.context.all_replicas().last().expect("the partition").progress().high_watermark.0 {
             let answer = answers.message().await.expect("goes on").expect("goes on");
             let mut expected = next;
             for batch in &answer.batches {

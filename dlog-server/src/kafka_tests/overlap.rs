@@ -145,7 +145,7 @@ async fn a_batch_fails_behind_one_that_came_while_another_node_led() {
     let (node, mut client) = holding().await;
     client.post_all([records(1)]).await;
     until(|| node.held() == 1).await;
-    let leader = node.context.all_replicas()[0].progress().leader;
+    let leader = node.context.all_replicas().last().expect("the partition").progress().leader;
     node.follow();
     client.post_all([records(2)]).await;
     refusal(&node, ErrorCode::NotLeader).await;

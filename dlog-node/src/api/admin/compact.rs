@@ -93,7 +93,7 @@ mod tests {
         let request = CompactPartitionRequest { topic, ..CompactPartitionRequest::default() };
         let mut answer = std::pin::pin!(compact_partition(&node.context, &caller, request));
         assert!(answer.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
-        assert!(!node.context.replicas.all()[0].cleaning().requested);
+        assert!(!node.context.replicas.all().last().expect("the partition").cleaning().requested);
         node.change(|progress| progress.read_bound = Offset(10));
         assert!(answer.await.expect("requested").compaction.is_some_and(|compaction| compaction.running));
     }
