@@ -17,8 +17,10 @@ macro_rules! formats {
 }
 
 /// Further rules of a schema are left to the library.
-pub const FORMATS: &[Format] =
-    formats!(0 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20 21 22 23 24 25 26 27 28 29 30 31);
+pub const FORMATS: &[Format] = formats!(
+    0 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20 21 22 23 24 25 26 27 28 29 30 31
+    32 33 34 35 36 37 38 39 40 41 42 43 44 45 46 47 48 49 50 51 52 53 54 55 56 57 58 59 60 61 62 63
+);
 
 thread_local! {
     static CURRENT: RefCell<Arc<Rules>> = RefCell::default();
@@ -56,14 +58,24 @@ impl Rule {
             ("multipleOf", Value::Number(divisor)) if divisor.as_f64()? > 0.0 => {
                 Some(Rule::MultipleOf(divisor.to_string()))
             }
-            ("pattern", Value::String(pattern)) if !library_takes(pattern) => {
-                // Only the first mode knows `\p{L}`, and only the second `[\w-.]`.
-                let regex = regress::Regex::with_flags(pattern, "u").or_else(|_| regress::Regex::new(pattern));
-                regex.ok().map(Rule::Pattern)
-            }
+            ("pattern", Value::String(pattern)) => own_regex(pattern).map(Rule::Pattern),
             _ => None,
         }
     }
+}
+
+/// `None` if the pattern is left to the library.
+fn own_regex(pattern: &str) -> Option<regress::Regex> {
+    // Only this mode knows `\p{L}`, and only the other `[\w-.]`.
+    let of_unicode = regress::Regex::with_flags(pattern, "u").ok();
+    // For a repeated class of Unicode, the library takes megabytes wherever the pattern stands.
+    if of_unicode.is_some() && pattern.to_ascii_lowercase().contains("\\p{") {
+        return of_unicode;
+    }
+    if library_takes(pattern) {
+        return None;
+    }
+    of_unicode.or_else(|| regress::Regex::new(pattern).ok())
 }
 
 fn library_takes(pattern: &str) -> bool {

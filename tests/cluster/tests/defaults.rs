@@ -61,6 +61,9 @@ fn kafkas_reset_takes_the_present_default_also_at_a_node_that_is_behind() {
     for (topic, error) in [("inherits", 0), ("restored", 0), ("protected", invalid_config)] {
         assert_eq!(remove_retention(&cluster.nodes[2], topic), error, "{topic}");
     }
+    let described = cluster.describe("own");
+    assert_eq!(described["config_inherited"], serde_json::json!(["retention.ms"]));
+    assert!(!described["config"].to_string().contains("inherited."), "{described}");
     let retention = |topic| cluster.describe(topic)["config"]["retention.ms"].take();
     let wanted = ["2592000000", "3600000", "3600000", "7776000000"];
     wait::until_ok("each has its retention", wait::LONG, || {

@@ -342,8 +342,11 @@ fn a_stored_text_that_clients_cannot_parse_stands_only_for_itself() {
 #[test]
 fn requests_mean_what_they_mean_to_confluent_and_each_change_is_audited() {
     let turn = Turn::take("registry-audit");
-    let cluster = Cluster::start(&turn, 1);
-    let mut api = Api::of(&cluster.nodes[0]);
+    let cluster = Cluster::start_closed(turn.dir(), 1, &[]);
+    let login = turn.dir().join("writer");
+    cluster.dlog("user create writer --read _schemas --write _schemas --save".split(' ')).args([&login]).ok();
+    run(&cluster, "schema adopt");
+    let mut api = Api(Http::with_login(&cluster.nodes[0], Some(&dlog_client::Login::read(login).expect("a login"))));
     for both in [
         json!({"compatibility": "FULL", "compatibilityLevel": "NONE"}),
         json!({"compatibilityLevel": "NONE", "compatibility": "FULL"}),
@@ -352,13 +355,13 @@ fn requests_mean_what_they_mean_to_confluent_and_each_change_is_audited() {
         assert_eq!(api.call("GET /config/s")["compatibilityLevel"], "FULL");
     }
     run(&cluster, "schema config s --reset");
-    api.register("s", &avro("R", &["a"]));
+    let id = api.register("s", &avro("R", &["a"]));
     cluster.dlog(["schema", "add", "s", "-"]).stdin(record("R", &[])).ok();
     api.send("PUT /config", &json!({"compatibility": "NONE"}));
     let newest = with(avro("R", &["a"]), "version", json!(-1));
     for (body, version) in [(&avro("R", &["a"]), 1), (&newest, 3), (&newest, 3)] {
         let added = api.send("POST /subjects/s/versions", body);
-        assert_eq!([&added["id"], &added["version"]], [1, version]);
+        assert_eq!([&added["id"], &added["version"]], [id, version]);
     }
     api.call("DELETE /subjects/s/versions/2");
     run(&cluster, "schema delete s@2 --permanent --yes");
@@ -369,15 +372,15 @@ fn requests_mean_what_they_mean_to_confluent_and_each_change_is_audited() {
     let wanted = [
         r#"set the config of subject s to {"subject":"s","compatibilityLevel":"FULL"}"#,
         "reset the config of subject s",
-        "add version 1 of subject s with schema 1",
-        "add version 2 of subject s with schema 2",
+        &format!("add version 1 of subject s with schema {id}"),
+        &format!("add version 2 of subject s with schema {}", id + 1),
         r#"set the config of the registry to {"compatibilityLevel":"NONE"}"#,
-        "add version 3 of subject s with schema 1",
+        &format!("add version 3 of subject s with schema {id}"),
         "delete version 2 of subject s",
         "permanently delete version 2 of subject s",
         "set the mode of subject s to READONLY",
     ];
-    assert_eq!(Vec::from_iter(entries.filter(|what| !what.contains("_schemas"))), wanted);
+    assert_eq!(Vec::from_iter(entries.skip_while(|what| !what.starts_with("set the config"))), wanted);
     cluster.finish();
 }
 
