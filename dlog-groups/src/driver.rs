@@ -167,6 +167,11 @@ impl<M: Machine> Driver<M> {
         self.queue.push_back((request, caller));
     }
 
+    /// Lets the next step call [`Machine::expire`].
+    pub fn expire_now(&mut self) {
+        self.expire_at = Some(MonotonicTime::default());
+    }
+
     /// Takes the result of [`Action::Propose`]: the index of the committed entry.
     ///
     /// # Panics

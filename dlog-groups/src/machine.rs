@@ -61,6 +61,11 @@ pub trait Environment {
     fn offsets_retention(&self) -> Duration {
         Duration::from_hours(7 * 24)
     }
+    /// Whether what has expired at this time may be deleted. The node may first have to confirm
+    /// [`Environment::offsets_retention`], and then calls [`crate::driver::Driver::expire_now`].
+    fn may_expire(&self, _expires_ms: i64) -> bool {
+        true
+    }
     /// Whether every node can read the dead jobs of queues.
     fn allows_dead_jobs(&self) -> bool {
         true

@@ -20,6 +20,7 @@ pub mod leadership;
 pub mod links;
 pub mod lost_nodes;
 pub mod planner;
+mod producer_expiry;
 pub mod queues;
 pub mod reach;
 pub mod readiness;

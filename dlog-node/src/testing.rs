@@ -106,7 +106,8 @@ impl Shard {
                 let high_watermark = self.at.next_offset;
                 let _ = reply.send(Ok(Reply::ReadIndex { high_watermark, index: self.at.index }));
             }
-            ShardMessage::MoveLogStart { to: dlog_consensus::LogStart { offset: to, .. }, reply, .. } => {
+            ShardMessage::MoveLogStart { to, reply, .. } => {
+                let to = to.bound().offset;
                 self.log.set_log_start(to);
                 self.change(|p| p.log_start = p.log_start.max(to));
                 let log_start = self.progress.as_ref().expect("not removed").borrow().log_start;
@@ -166,8 +167,8 @@ pub fn leading(replica: ReplicaId) -> ReplicaProgress {
     ReplicaProgress { term: TERM, role: Role::Leader, leader: Some(replica), ..ReplicaProgress::default() }
 }
 
-/// A replica of group 0 that confirms each read, and knows no leader for commands.
-fn group_zero() -> ReplicaHandle {
+/// Only a replica of group 0, which confirms each read, and knows no leader for commands.
+fn with_group_zero(catalogue: watch::Receiver<Arc<Catalogue>>) -> Arc<Replicas> {
     let (inbox, mut queue) = Inbox::new();
     std::thread::spawn(move || {
         while let Some(message) = queue.blocking_recv() {
@@ -177,7 +178,16 @@ fn group_zero() -> ReplicaHandle {
         }
     });
     let progress = watch::channel(ReplicaProgress::default()).1;
-    ReplicaHandle::new(LogId::GROUP_ZERO, ReplicaId::new(NodeId(1), 0), inbox, progress, None)
+    let reads = CatalogueReads::new(catalogue, watch::channel(LogIndex::ZERO).1);
+    let replicas = Replicas::new(Names::default(), reads, Tier::default());
+    replicas.insert(Arc::new(ReplicaHandle::new(
+        LogId::GROUP_ZERO,
+        ReplicaId::new(NodeId(1), 0),
+        inbox,
+        progress,
+        None,
+    )));
+    Arc::new(replicas)
 }
 
 /// Coordinators with a state store of their own.
@@ -202,9 +212,7 @@ impl PlayedNode {
         let (inbox, queue) = Inbox::new();
         let (progress, progress_watch) = watch::channel(leading(replica));
         let (catalogue, catalogue_watch) = watch::channel(Arc::new(known));
-        let reads = CatalogueReads::new(catalogue_watch.clone(), watch::channel(LogIndex::ZERO).1);
-        let replicas = Arc::new(Replicas::new(Names::default(), reads, Tier::default()));
-        replicas.insert(Arc::new(group_zero()));
+        let replicas = with_group_zero(catalogue_watch.clone());
         let handle = ReplicaHandle::new(partition.log, replica, inbox.clone(), progress_watch, Some(log.reader()));
         replicas.insert(Arc::new(handle));
         let (at, held, refusals) = Default::default();

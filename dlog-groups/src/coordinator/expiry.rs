@@ -42,7 +42,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
                 group.set_empty_since(now.wall_ms);
             }
             let is_left = search.expire_offsets(&name, &readers, outcome);
-            if !is_left && now.wall_ms.saturating_sub(since) >= node.offsets_retention().as_millis() as i64 {
+            if !is_left && search.has_expired(since.saturating_add(node.offsets_retention().as_millis() as i64)) {
                 self.forget(&name, &mut outcome.changes);
             }
         }
@@ -108,6 +108,10 @@ impl<E: Environment> Search<'_, E> {
         // If a clock was ahead, the offset would stay for as much longer.
         offset.at_ms = offset.at_ms.min(self.wall_ms);
         let expires_ms = offset.expires_ms(empty_since_ms, self.node.offsets_retention());
-        expires_ms.is_none_or(|at| self.wall_ms < at).then_some(offset)
+        expires_ms.is_none_or(|at| !self.has_expired(at)).then_some(offset)
+    }
+
+    fn has_expired(&self, expires_ms: i64) -> bool {
+        expires_ms <= self.wall_ms && self.node.may_expire(expires_ms)
     }
 }

@@ -42,8 +42,20 @@ pub fn health_issues(context: &NodeContext) -> Vec<NodeTrouble> {
     let all = all.chain(damage::issues(context)).chain(groups::issues(context)).chain(fullness::issues(context));
     let all = all.chain(super::queues::issues(context)).chain(addresses::issues(context)).chain(oversized(context));
     let all = all.chain(producers::issue(context)).chain(super::tokens::near_limit(context));
-    let all = all.chain(super::lost_nodes::issues(context));
+    let all = all.chain(super::lost_nodes::issues(context)).chain(deletions_wait(context));
     all.chain(compaction(context)).chain(super::transactions::stuck(context)).chain(tier::issues(context)).collect()
+}
+
+fn deletions_wait(context: &NodeContext) -> Option<NodeTrouble> {
+    context.replicas.deletions_wait().then(|| NodeTrouble {
+        code: "deletions_wait".into(),
+        subject: context.config.name.clone(),
+        detail: "the metadata group doesn't confirm the topics' settings, so this node's partitions delete nothing, \
+                 and their disks fill"
+            .into(),
+        next: "give the metadata group a majority, and check the network between its leader and this node".into(),
+        warning: true,
+    })
 }
 
 /// The compacted partitions that are led here, with their states.

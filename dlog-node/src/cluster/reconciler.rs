@@ -6,13 +6,13 @@ use crate::base::names::name_of_log;
 use crate::peer::address_book::AddressBook;
 use crate::shard::inbox::{NewReplica, ShardMessage};
 use crate::shard::outbox::Outboxes;
+use crate::shard::retention::limits_of;
 use crate::shard::{ShardHandle, shard_of};
 use crate::state::context::NodeContext;
 use dlog_consensus::Membership;
 use dlog_core::{NodeId, ReplicaId};
 use dlog_replication::reconcile::LocalAction;
-use dlog_replication::{Catalogue, LocalReplicas, TopicSettings};
-use dlog_storage::log::retention::RetentionLimits;
+use dlog_replication::{Catalogue, LocalReplicas};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -133,7 +133,7 @@ impl Reconciler {
                     preferred: start.preferred,
                     segment_bytes: start.settings.segment_bytes(),
                     batch_bytes_max: start.settings.max_batch_bytes() as usize,
-                    retention: retention_of(&start.settings),
+                    retention: limits_of(&start.settings),
                     has_bound: start.settings.discards_new(),
                 });
                 self.shard(start.replica).inbox.send(message);
@@ -142,7 +142,7 @@ impl Reconciler {
                 self.shard(replica).inbox.send(ShardMessage::Settings {
                     replica,
                     segment_bytes: settings.segment_bytes(),
-                    retention: retention_of(&settings),
+                    retention: limits_of(&settings),
                     has_bound: settings.discards_new(),
                 });
             }
@@ -153,13 +153,5 @@ impl Reconciler {
                 self.shard(replica).inbox.send(ShardMessage::Delete { replica, ended });
             }
         }
-    }
-}
-
-fn retention_of(settings: &TopicSettings) -> RetentionLimits {
-    RetentionLimits {
-        bytes: settings.retention_bytes(),
-        ms: settings.retention_ms(),
-        segment_ms: settings.segment_ms(),
     }
 }

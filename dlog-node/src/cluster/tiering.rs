@@ -4,8 +4,8 @@
 use super::tier_watch;
 use crate::base::random::{random, random_seed};
 use crate::shard::inbox::{ReplyResult, ShardMessage};
-use crate::shard::read::PartitionReader;
 use crate::shard::replicas::ReplicaHandle;
+use crate::shard::retention::{confirmed_log_start, limits_of};
 use crate::shard::shard_of;
 use crate::state::context::NodeContext;
 use crate::tier::remote::Remote;
@@ -29,8 +29,8 @@ const ROUNDS_AT_ONCE: usize = 4;
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// The pause doubles up to this while the rounds of a log fail and get nothing done.
 const BACK_OFF_MAX: Duration = Duration::from_secs(10);
-/// The longest wait for an entry. After it the next round may upload the same frames again.
-const ENTRY_TIMEOUT: Duration = Duration::from_secs(10);
+/// The longest wait for a round's entries. After it the next round may upload the same frames again.
+const ENTRY_TIMEOUT: Duration = Duration::from_secs(20);
 /// How often the log's reader is asked whether it shows a committed entry.
 const ENTRY_CHECK_EVERY: Duration = Duration::from_millis(2);
 
@@ -82,6 +82,7 @@ impl Keepers {
             }
             if handle.progress().role == Role::Leader {
                 let (keepers, led, turn) = (Arc::clone(&self), Arc::clone(&handle), self.turns.acquire().await);
+                let whole = settings.whole;
                 let work = move || (keepers.round(&mut keeper, &led, &settings), keeper);
                 let Ok((round, same)) = tokio::task::spawn_blocking(work).await else { return };
                 drop(turn);
@@ -89,7 +90,7 @@ impl Keepers {
                 handle.tiering.keeping().gap = keeper.gaps().first().map(|gap| gap.offsets.clone());
                 let is_stuck = round.failure.is_some() && round.entry.is_none();
                 back_off = if is_stuck { (2 * back_off).clamp(self.pause(), BACK_OFF_MAX) } else { Duration::ZERO };
-                if self.carry_out(&handle, round).await {
+                if self.carry_out(&handle, round, whole).await {
                     continue;
                 }
             } else {
@@ -114,7 +115,7 @@ impl Keepers {
         Some(Settings {
             origin,
             uploads: settings.remote_storage(),
-            whole: RetentionLimits { bytes: settings.retention_bytes(), ms: settings.retention_ms(), segment_ms },
+            whole: limits_of(settings),
             local: RetentionLimits {
                 bytes: settings.local_retention_bytes(),
                 ms: settings.local_retention_ms(),
@@ -145,7 +146,7 @@ impl Keepers {
     }
 
     /// Returns whether the next round should begin at once.
-    async fn carry_out(&self, handle: &Arc<ReplicaHandle>, round: Round) -> bool {
+    async fn carry_out(&self, handle: &Arc<ReplicaHandle>, round: Round, whole: RetentionLimits) -> bool {
         let replica = handle.replica;
         if let Some(failure) = &round.failure {
             self.report(handle, failure);
@@ -158,8 +159,10 @@ impl Keepers {
             if let Some(entry) = round.entry {
                 propose(handle, entry).await?;
             }
-            if let Some(to) = round.log_start {
-                let to = PartitionReader::committed(handle).measure_log_start(to, ENTRY_TIMEOUT / 2).await;
+            // Uploads don't wait for a confirmation that is unlikely to come.
+            let is_put_off = round.has_more && self.context.replicas.deletions_wait();
+            if let Some(to) = round.log_start.filter(|_| !is_put_off) {
+                let to = confirmed_log_start(&self.context.replicas, handle, to, whole).await?;
                 ask(handle, |reply| ShardMessage::MoveLogStart { replica, to, reply }).await?;
             }
             Some(())

@@ -1,6 +1,7 @@
 //! Keeps the timers of this node's replicas: notes how far each has come, tells it which waits are
 //! over, and saves the notes. [`dlog_storage::directory::timers`] says how time counts across a restart.
 
+use super::producer_expiry::{self, Sweep};
 use crate::shard::inbox::ShardMessage;
 use crate::shard::replicas::ReplicaHandle;
 use crate::state::context::NodeContext;
@@ -11,6 +12,7 @@ use dlog_storage::directory::timers::{self, ReplicaTimers};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::mpsc;
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// For so long after a start it looks more often, because the first requests may depend on the downtime.
@@ -45,8 +47,6 @@ impl Looks {
 /// One look at all replicas.
 struct Look {
     now: MonotonicTime,
-    /// Whether producers expire now.
-    sweeps: bool,
     /// Whether the downtime was just added to all notes.
     has_aged: bool,
     awaits_clock: bool,
@@ -56,20 +56,37 @@ struct Look {
 
 /// Runs until the node stops.
 pub async fn keep(context: Arc<NodeContext>, disk: OsDisk) {
-    tokio::join!(keep_noting(&context), keep_saving(&context, &disk));
+    let (sweeps, found) = mpsc::channel(1);
+    tokio::join!(
+        keep_noting(&context, sweeps),
+        producer_expiry::run(&context.replicas, found),
+        keep_saving(&context, &disk)
+    );
 }
 
-async fn keep_noting(context: &NodeContext) {
+async fn keep_noting(context: &NodeContext, sweeps: mpsc::Sender<Sweep>) {
     let sweep_every = context.config.expiry_check_interval.min(SWEEP_EVERY_MAX);
     let (mut looks, mut swept) = (Looks::begin(context), context.clock.now());
     loop {
-        let sweeps = context.clock.now().since(swept) >= sweep_every;
-        if sweeps {
+        note_all(context, &mut looks);
+        if context.clock.now().since(swept) >= sweep_every {
             swept = context.clock.now();
+            // While an earlier sweep waits for group 0, this one is left to the next.
+            let _ = sweeps.try_send(sweep(context));
         }
-        note_all(context, &mut looks, sweeps);
         tokio::time::sleep(pause(context)).await;
     }
+}
+
+/// Finds how far the producers of the logs that are led here have expired.
+fn sweep(context: &NodeContext) -> Sweep {
+    let (expiry, handles) = (context.catalogue().expirations().of_producers(), context.replicas.all());
+    let (timers, now) = (context.replicas.timers.lock(), context.clock.now());
+    let bounds = handles.iter().filter(|handle| handle.progress().role == Role::Leader).filter_map(|handle| {
+        let through = LogIndex(timers.replicas.get(&handle.replica.0)?.producers.before(expiry, now));
+        (through > LogIndex::ZERO && handle.reader().is_some()).then_some((handle.log, through))
+    });
+    Sweep { expiry, bounds: bounds.collect() }
 }
 
 fn pause(context: &NodeContext) -> Duration {
@@ -93,7 +110,7 @@ async fn keep_saving(context: &Arc<NodeContext>, disk: &OsDisk) {
 
 /// Notes and saves what has happened in the node's last moments. Blocks.
 pub fn finish(context: &NodeContext, disk: &OsDisk) {
-    note_all(context, &mut Looks::begin(context), false);
+    note_all(context, &mut Looks::begin(context));
     save(context, disk);
 }
 
@@ -112,7 +129,7 @@ fn save(context: &NodeContext, disk: &OsDisk) -> usize {
     encoded.len()
 }
 
-fn note_all(context: &NodeContext, Looks { told, agreed_at }: &mut Looks, sweeps: bool) {
+fn note_all(context: &NodeContext, Looks { told, agreed_at }: &mut Looks) {
     let mut handles = context.replicas.all();
     handles.retain(|handle| !handle.log.has_state());
     let mut timers = context.replicas.timers.lock();
@@ -122,7 +139,6 @@ fn note_all(context: &NodeContext, Looks { told, agreed_at }: &mut Looks, sweeps
     }
     let look = Look {
         now,
-        sweeps,
         has_aged: wall.is_some_and(|wall| timers.note_wall_clock(now, wall)),
         awaits_clock: wall.is_none() && now.since(*agreed_at) < CLOCK_WAIT,
         producer_expiry: context.catalogue().expirations().of_producers(),
@@ -168,10 +184,6 @@ impl Look {
         let through = LogIndex(timers.retries.before(RETRIES_END_AFTER, now));
         if told.insert(replica, through).unwrap_or_default() < through {
             handle.inbox.send(ShardMessage::RetriesEnded(replica, through));
-        }
-        let through = LogIndex(timers.producers.before(self.producer_expiry, now));
-        if self.sweeps && progress.role == Role::Leader && through > LogIndex::ZERO {
-            handle.inbox.send(ShardMessage::ExpireProducers(replica, through));
         }
         has_changed
     }

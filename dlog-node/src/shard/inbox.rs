@@ -6,6 +6,7 @@
 //! peers, so that their leaders slow down.
 
 use super::repair::RepairMessage;
+use super::replicas::deletions::Confirmed;
 use crate::shard::heartbeats::Heartbeat;
 use bytes::Bytes;
 use dlog_consensus::{FetchId, LogStart, PeerMessage, ProducerStatus, Proposal, Reply, Span, StateImage, WriteId};
@@ -28,7 +29,7 @@ pub enum ShardMessage {
     /// See [`dlog_consensus::Input::RetriesEnded`].
     RetriesEnded(ReplicaId, LogIndex),
     /// See [`dlog_consensus::Input::ExpireProducers`].
-    ExpireProducers(ReplicaId, LogIndex),
+    ExpireProducers(ReplicaId, Confirmed<LogIndex>),
     /// A follower has got its first reader.
     HasReaders { replica: ReplicaId },
     /// See [`Inbox::await_segments`].
@@ -39,7 +40,7 @@ pub enum ShardMessage {
     /// other term.
     Command { replica: ReplicaId, command: Bytes, term: Option<Term>, reply: oneshot::Sender<ReplyResult> },
     /// An entry of compaction, which is refused in any other term.
-    Compaction { replica: ReplicaId, entry: Bytes, term: Term, reply: oneshot::Sender<ReplyResult> },
+    Compaction { replica: ReplicaId, entry: Confirmed<Bytes>, term: Term, reply: oneshot::Sender<ReplyResult> },
     /// Moves the tiered end or the floor.
     Tier { replica: ReplicaId, entry: Box<dlog_core::tier::Entry>, reply: oneshot::Sender<ReplyResult> },
     /// Ends a transaction in a partition that is led here.
@@ -51,7 +52,7 @@ pub enum ShardMessage {
     /// Asks for the end of a log, which a leader confirms with a read index.
     ReadIndex { replica: ReplicaId, reply: oneshot::Sender<ReplyResult> },
     /// Delete the records below `to`. A leader replies once the new log start is committed.
-    MoveLogStart { replica: ReplicaId, to: LogStart, reply: oneshot::Sender<ReplyResult> },
+    MoveLogStart { replica: ReplicaId, to: Confirmed<LogStart>, reply: oneshot::Sender<ReplyResult> },
     /// Messages from replicas on other nodes. Their bytes are already counted as received.
     Peers(FromPeers),
     /// The committer has checked its disk's free space.

@@ -3,6 +3,7 @@
 
 pub mod compaction;
 pub mod current;
+pub mod deletions;
 pub mod ends;
 pub mod tiered;
 mod transactions;
@@ -188,6 +189,7 @@ pub struct Replicas {
     /// The names of partitions and nodes, for log messages.
     pub names: Names,
     catalogue_reads: CatalogueReads,
+    unconfirmed: Mutex<Option<deletions::Failures>>,
     by_log: RwLock<BTreeMap<LogId, Arc<ReplicaHandle>>>,
     /// Replicas without a reader. The flusher checks only these.
     unread: Mutex<BTreeMap<ReplicaId, Arc<ReplicaHandle>>>,

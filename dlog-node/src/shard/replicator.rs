@@ -8,9 +8,9 @@ pub mod shared;
 
 use super::disk_health::DiskWatch;
 use super::inbox::{AdmissionPermit, FromPeers, Inbox, NewReplica, ReplyResult, ShardMessage};
-use super::read::PartitionReader;
 use super::read_thread::ReadRequest;
-use super::retention::{Retention, SEARCH_TIMEOUT};
+use super::replicas::deletions::Confirmed;
+use super::retention::{Retention, confirmed_log_start};
 use crate::base::clock::Clock;
 use crate::base::clock::agreement::ClockAgreement;
 use crate::shard::apply::ApplySenders;
@@ -193,6 +193,7 @@ impl ReplicatorShell {
                 self.ask(replica, reply, |request| Input::ProposeCommand { request, command, term });
             }
             ShardMessage::Compaction { replica, entry, term, reply } => {
+                let entry = entry.into_bound();
                 self.ask(replica, reply, |request| Input::ProposeCompaction { request, entry, term });
             }
             ShardMessage::Tier { replica, entry, reply } => {
@@ -206,9 +207,7 @@ impl ReplicatorShell {
             ShardMessage::ReadIndex { replica, reply } => {
                 self.ask(replica, reply, |request| Input::ReadIndex { request });
             }
-            ShardMessage::MoveLogStart { replica, to, reply } => {
-                self.ask(replica, reply, |request| Input::MoveLogStart { request, to });
-            }
+            ShardMessage::MoveLogStart { replica, to, reply } => self.delete_below(replica, to, reply),
             ShardMessage::Peers(messages) => self.hear(messages),
             ShardMessage::Space(space) => self.replicator.set_disk(now, self.disk.set_space(space)),
             ShardMessage::Committed { group, writes, truncated } => {
@@ -247,7 +246,7 @@ impl ReplicatorShell {
             }
             ShardMessage::HandOver { reply } => _ = reply.send(self.replicator.hand_over(now)),
             ShardMessage::RetriesEnded(replica, through) => self.step(replica, Input::RetriesEnded { through }),
-            ShardMessage::ExpireProducers(replica, through) => self.step(replica, Input::ExpireProducers { through }),
+            ShardMessage::ExpireProducers(replica, through) => self.expire_producers(replica, through),
             ShardMessage::HasReaders { replica } => self.step(replica, Input::HasReaders),
             ShardMessage::SegmentsAwaited => drop(self.port.channels.disk.send(CommitterMessage::Awaited)),
             ShardMessage::Stop => self.stopping = true,
@@ -256,6 +255,14 @@ impl ReplicatorShell {
 
     fn entries_read(&mut self, replica: ReplicaId, fetch: FetchId, frames: Result<Vec<Frame>, String>) {
         self.step(replica, Input::EntriesRead { fetch, result: frames.map_err(|reason| FetchError { reason }) });
+    }
+
+    fn delete_below(&mut self, replica: ReplicaId, to: Confirmed<LogStart>, reply: oneshot::Sender<ReplyResult>) {
+        self.ask(replica, reply, |request| Input::MoveLogStart { request, to: to.into_bound() });
+    }
+
+    fn expire_producers(&mut self, replica: ReplicaId, through: Confirmed<LogIndex>) {
+        self.step(replica, Input::ExpireProducers { through: through.into_bound() });
     }
 
     fn set_limits(&mut self, replica: ReplicaId, retention: RetentionLimits, has_bound: bool) {
@@ -322,19 +329,16 @@ impl ReplicatorShell {
     fn retain(&mut self, now: MonotonicTime) {
         for (replica, to) in self.retention.take_searches() {
             // The limits may have changed during the search.
-            if self.plan_retention(now, replica).is_some_and(|(_, allowed)| allowed >= to.offset) {
+            if self.plan_retention(now, replica).is_some_and(|(_, allowed)| allowed >= to.bound().offset) {
                 self.move_log_start(replica, to);
             }
         }
         for replica in self.retention.due(now, || self.port.channels.clock_agreement.wall_clock()) {
             let Some((handle, to)) = self.plan_retention(now, replica) else { continue };
-            if handle.progress().has_transactions {
-                let (result, reader) = (self.retention.begin_search(replica), PartitionReader::committed(&handle));
-                let search = async move { result.send(reader.measure_log_start(to, SEARCH_TIMEOUT).await) };
-                self.port.channels.runtime.spawn(search);
-            } else {
-                self.move_log_start(replica, to.into());
-            }
+            let (limits, result) = self.retention.begin_search(replica);
+            let replicas = Arc::clone(&self.port.replicas);
+            let search = async move { result.send(confirmed_log_start(&replicas, &handle, to, limits).await) };
+            self.port.channels.runtime.spawn(search);
         }
     }
 
@@ -352,11 +356,11 @@ impl ReplicatorShell {
         Some((handle, plan.log_start.filter(|_| progress.role == Role::Leader)?))
     }
 
-    fn move_log_start(&mut self, replica: ReplicaId, to: LogStart) {
-        tracing::debug!(partition = self.port.name(replica), to = %to.offset, "retention moves the log start");
+    fn move_log_start(&mut self, replica: ReplicaId, to: Confirmed<LogStart>) {
+        tracing::debug!(partition = self.port.name(replica), to = %to.bound().offset, "retention moves the log start");
         let (reply, answer) = oneshot::channel();
         self.retention.asked(replica, answer);
-        self.ask(replica, reply, |request| Input::MoveLogStart { request, to });
+        self.delete_below(replica, to, reply);
     }
 
     fn refresh_status(&mut self, only: Option<Vec<ReplicaId>>, done: oneshot::Sender<()>) {

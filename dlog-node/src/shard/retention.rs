@@ -3,16 +3,21 @@
 //! an entry of the log. They end their own segments, so that they can tell the records' ages.
 //!
 //! All its inputs are in memory, so it never waits for the disk. [`dlog_storage::log::retention`]
-//! decides what is deleted. In a log with transactions,
-//! a task first counts the hidden offsets below the new log start, and the log is planned again.
+//! decides what is deleted. A task then has group 0 confirm the limits, and the log is planned again.
+//! In a log with transactions, that task first counts the hidden offsets below the new log start.
 
 use super::inbox::ReplyResult;
+use super::read::PartitionReader;
+use super::replicas::deletions::{Confirmed, settings_of};
+use super::replicas::{ReplicaHandle, Replicas};
 use crate::base::random::random;
 use dlog_consensus::LogStart;
 use dlog_core::{LogIndex, MonotonicTime, Offset, ReplicaId, TimestampMs};
+use dlog_replication::TopicSettings;
 use dlog_storage::Ages;
 use dlog_storage::log::retention::{LogFacts, RetentionLimits, RetentionPlan, SegmentFacts, plan};
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
@@ -21,7 +26,32 @@ const PASS_EVERY: Duration = Duration::from_secs(5);
 /// Logs checked in one tick; each takes some microseconds.
 const LOGS_PER_TICK: usize = 64;
 /// The longest search for hidden offsets below a new log start.
-pub const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The result of [`confirmed_log_start`].
+type Found = Option<Confirmed<LogStart>>;
+
+pub fn limits_of(settings: &TopicSettings) -> RetentionLimits {
+    RetentionLimits {
+        bytes: settings.retention_bytes(),
+        ms: settings.retention_ms(),
+        segment_ms: settings.segment_ms(),
+    }
+}
+
+/// The log start at `to`, if the topic still has the `limits` from which that follows.
+pub async fn confirmed_log_start(
+    replicas: &Replicas,
+    handle: &Arc<ReplicaHandle>,
+    to: Offset,
+    limits: RetentionLimits,
+) -> Found {
+    let to = match handle.progress().has_transactions {
+        true => PartitionReader::committed(handle).measure_log_start(to, SEARCH_TIMEOUT).await,
+        false => to.into(),
+    };
+    replicas.confirm_unchanged(to, limits, |catalogue| settings_of(catalogue, handle.log).map(limits_of)).await.ok()
+}
 
 /// The state of a log between two passes.
 #[derive(Default)]
@@ -40,8 +70,8 @@ pub struct Retention {
     next_pass: MonotonicTime,
     /// Logs still to be checked in this pass.
     queue: VecDeque<ReplicaId>,
-    /// The running searches for hidden offsets.
-    searches: BTreeMap<ReplicaId, oneshot::Receiver<LogStart>>,
+    /// The running searches for a confirmed log start.
+    searches: BTreeMap<ReplicaId, oneshot::Receiver<Found>>,
     /// The wall clock at the start of this pass; `None` if it can't be trusted.
     wall: Option<TimestampMs>,
 }
@@ -106,17 +136,18 @@ impl Retention {
         plan(&LogFacts { log_start, high_watermark, segments: &segments, active_ms }, limits, self.wall)
     }
 
-    /// Notes that a search for hidden offsets begins, and returns where to send its result.
-    pub fn begin_search(&mut self, replica: ReplicaId) -> oneshot::Sender<LogStart> {
+    /// Notes that the search for a planned log start begins. Returns the limits of that plan, and where
+    /// to send the result.
+    pub fn begin_search(&mut self, replica: ReplicaId) -> (RetentionLimits, oneshot::Sender<Found>) {
         let (sender, result) = oneshot::channel();
         self.searches.insert(replica, result);
-        sender
+        (self.logs.get(&replica).expect("only a log with limits has a plan").limits, sender)
     }
 
-    /// The results of the searches that have ended.
-    pub fn take_searches(&mut self) -> Vec<(ReplicaId, LogStart)> {
+    /// The log starts that searches have found.
+    pub fn take_searches(&mut self) -> Vec<(ReplicaId, Confirmed<LogStart>)> {
         let ended = self.searches.extract_if(.., |_, result| !result.is_empty());
-        ended.filter_map(|(replica, mut result)| Some((replica, result.try_recv().ok()?))).collect()
+        ended.filter_map(|(replica, mut result)| Some((replica, result.try_recv().ok()??))).collect()
     }
 
     /// Stores the pending answer to a request to move the log start.

@@ -2,6 +2,7 @@
 
 pub mod coordinator;
 pub(crate) mod lists;
+mod offset_expiry;
 pub mod states;
 
 use crate::state::context::NodeContext;
@@ -165,6 +166,7 @@ impl Groups {
             took_over: self.took_over.clone(),
             led: Arc::clone(&self.led),
             expire_every: context.config.expiry_check_interval,
+            expiry: Arc::default(),
         };
         tokio::spawn(task.run(queue));
         Ok(sender)

@@ -19,6 +19,7 @@ mod memory;
 mod moves;
 mod networks;
 mod node_changes;
+mod old_catalogue;
 mod overtaken_reads;
 mod produce_ends;
 mod released_readers;

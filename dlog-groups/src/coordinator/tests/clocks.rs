@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::message::Message;
+use std::cell::Cell;
 
 const RIGHT_MS: i64 = 1_800_000_000_000;
 
@@ -42,6 +43,32 @@ fn with_offsets(retentions_ms: [Option<u64>; 2]) -> World {
         positions: (1..).zip(retentions_ms).map(offset).collect(),
     }));
     world
+}
+
+#[test]
+fn offsets_and_their_group_stay_until_the_node_allows_their_expiry() {
+    struct Doubting<'a>(&'a Map, Cell<Option<i64>>);
+    impl Environment for Doubting<'_> {
+        fn state(&self) -> &impl StateView {
+            self.0
+        }
+
+        fn topic_exists(&self, _: TopicId) -> bool {
+            true
+        }
+
+        fn may_expire(&self, expires_ms: i64) -> bool {
+            self.1.set(Some(expires_ms));
+            false
+        }
+    }
+    let mut world = with_offsets([None, None]);
+    for (later_ms, asked) in [(KEPT_MS - 1, None), (KEPT_MS + 1, Some(RIGHT_MS + KEPT_MS))] {
+        let (node, mut outcome) = (Doubting(&world.state, Cell::default()), Outcome::default());
+        world.coordinator.expire(Now { wall_ms: RIGHT_MS + later_ms, ..world.now }, &node, &mut outcome);
+        assert_eq!((node.1.get(), outcome.changes), (asked, Vec::new()));
+    }
+    assert_eq!(keys_left_at(&mut world, RIGHT_MS + KEPT_MS + 1), 0);
 }
 
 fn expired(topic: &str) -> Message {

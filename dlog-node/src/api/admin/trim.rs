@@ -8,12 +8,15 @@ use crate::cluster::audit;
 use crate::shard::inbox::{ReplyResult, ShardMessage};
 use crate::shard::read::PartitionReader;
 use crate::shard::replicas::ReplicaHandle;
+use crate::shard::replicas::current::ROUND_TIMEOUT;
+use crate::shard::replicas::deletions::Unconfirmed;
 use crate::state::context::NodeContext;
 use dlog_consensus::Reply;
 use dlog_core::error::{ErrorCode, ErrorDetail, Outcome, Stage};
-use dlog_core::{Offset, PartitionIndex};
+use dlog_core::{LogId, Offset, PartitionIndex};
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{TrimPartitionRequest, TrimPartitionResponse};
+use dlog_replication::Catalogue;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -58,32 +61,39 @@ pub struct Trimming {
 /// deletes all records below the last stable offset. Wait for [`ReplicaHandle::leader_progress`] first.
 ///
 /// # Errors
-/// `unsafe_refused` for a table.
+/// `unsafe_refused` for a table or a protected topic.
 pub fn begin(
     context: &NodeContext,
     caller: &Caller,
     replica: &Arc<ReplicaHandle>,
     to: Option<Offset>,
 ) -> Result<Trimming, ErrorDetail> {
-    if let Some(table) = lookup::table_of(&context.catalogue(), replica.log) {
-        let text =
-            format!("{} is a table, and its watchers would not notice a trim; delete its keys instead", table.name);
-        return Err(ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Service, text));
-    }
-    let catalogue = context.catalogue();
-    if let Some(topic) = catalogue.partition_of_log(replica.log).and_then(|it| catalogue.topic(it.topic)) {
-        topic.check_unprotected("it can't be trimmed").map_err(|why| super::rejection(&why))?;
-    }
+    check(&context.catalogue(), replica.log)?;
     let to = to.unwrap_or_else(|| replica.progress().last_stable());
     let line =
         audit::Line::begin(caller, format!("trim {} to offset {to}", context.replicas.names.of_log(replica.log)));
     let (reply, answer) = oneshot::channel();
-    let handle = Arc::clone(replica);
+    let (handle, replicas) = (Arc::clone(replica), Arc::clone(&context.replicas));
     tokio::spawn(async move {
         let to = PartitionReader::committed(&handle).measure_log_start(to, SEARCH_TIMEOUT).await;
-        handle.inbox.send(ShardMessage::MoveLogStart { replica: handle.replica, to, reply });
+        match replicas.confirm(to, |catalogue| check(catalogue, handle.log)).await {
+            Ok(to) => _ = handle.inbox.send(ShardMessage::MoveLogStart { replica: handle.replica, to, reply }),
+            Err(Unconfirmed::NoAnswer(error) | Unconfirmed::Refused(error)) => drop(reply.send(Err(error))),
+        }
     });
-    Ok(Trimming { replica: Arc::clone(replica), answer, deadline: Instant::now() + TIMEOUT, line })
+    Ok(Trimming { replica: Arc::clone(replica), answer, deadline: Instant::now() + ROUND_TIMEOUT + TIMEOUT, line })
+}
+
+fn check(catalogue: &Catalogue, log: LogId) -> Result<(), ErrorDetail> {
+    if let Some(table) = lookup::table_of(catalogue, log) {
+        let text =
+            format!("{} is a table, and its watchers would not notice a trim; delete its keys instead", table.name);
+        return Err(ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Service, text));
+    }
+    let Some(topic) = catalogue.partition_of_log(log).and_then(|it| catalogue.topic(it.topic)) else {
+        return Err(ErrorDetail::rejected(ErrorCode::UnknownTopic, Stage::Service, "the topic was deleted"));
+    };
+    topic.check_unprotected("it can't be trimmed").map_err(|why| super::rejection(&why))
 }
 
 impl Trimming {
@@ -91,8 +101,8 @@ impl Trimming {
     /// returns it.
     ///
     /// # Errors
-    /// `not_leader`; `offset_out_of_range` above the last stable offset; `timeout` and
-    /// `shutting_down` with outcome unknown.
+    /// `not_leader`; `offset_out_of_range` above the last stable offset; those of [`begin`] by the
+    /// current settings; `timeout` and `shutting_down`, whose outcome may be unknown.
     pub async fn log_start(mut self) -> Result<Offset, ErrorDetail> {
         match tokio::time::timeout_at(self.deadline, self.answer).await {
             Ok(Ok(Ok(Reply::LogStart { log_start }))) => {

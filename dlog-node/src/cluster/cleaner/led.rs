@@ -6,13 +6,15 @@ use crate::cluster::report;
 use crate::shard::inbox::{ReplyResult, ShardMessage};
 use crate::shard::replicas::ReplicaHandle;
 use crate::shard::replicas::compaction::Cleaning;
+use crate::shard::replicas::deletions::{self, Confirmed, Unconfirmed};
 use crate::state::context::NodeContext;
 use bytes::Bytes;
 use dlog_consensus::{PeerStatus, Reply, Role};
 use dlog_core::compaction::entry::is_chunk;
 use dlog_core::limits::MIB;
-use dlog_core::{MonotonicTime, NodeId, Term, TimestampMs};
+use dlog_core::{LogId, MonotonicTime, NodeId, Term, TimestampMs};
 use dlog_protocol::v1::NodeReportRequest;
+use dlog_replication::Catalogue;
 use dlog_replication::level::LEVEL_OF_COMPACTION;
 use dlog_storage::OsDisk;
 use dlog_storage::compaction::{Cleaner, CleanerOptions, CompactionSettings, Leader, Resources, Step};
@@ -49,6 +51,8 @@ pub struct Led {
     term: Term,
     /// The pending proposals, each with its bytes of survivors.
     answers: VecDeque<(oneshot::Receiver<ReplyResult>, usize)>,
+    /// The entry that ends the pass and so deletes, while it waits for group 0.
+    finishing: Option<oneshot::Receiver<Result<Confirmed<Bytes>, Unconfirmed<()>>>>,
     /// The bytes of the log's segments when the pass began, with the chunks proposed since.
     own_bytes: u64,
 }
@@ -58,7 +62,9 @@ impl Led {
     pub fn renewed(before: Option<Led>, context: &NodeContext, handle: &ReplicaHandle) -> Option<Led> {
         let progress = handle.progress();
         let reader = handle.reader().filter(|_| progress.role == Role::Leader);
-        let Some((reader, settings)) = reader.and_then(|reader| Some((reader, settings_of(context, handle)?))) else {
+        let Some((reader, settings)) =
+            reader.and_then(|reader| Some((reader, settings_of(&context.catalogue(), handle.log)?)))
+        else {
             *handle.cleaning() = Cleaning::default();
             // Retention needs the clean part, also after the policy has changed.
             let _ = reader.map(|reader| reader.load_clean_part().inspect_err(|error| handle.report(error)));
@@ -71,7 +77,7 @@ impl Led {
             if was_running {
                 cleaner.request();
             }
-            Some(Led { cleaner, term: progress.term, answers: VecDeque::new(), own_bytes: 0 })
+            Some(Led { cleaner, term: progress.term, answers: VecDeque::new(), finishing: None, own_bytes: 0 })
         })
     }
 
@@ -100,6 +106,7 @@ impl Led {
         let (context, now) = (turn.context, turn.context.clock.now());
         self.take_request(handle);
         self.take_answers(now, turn);
+        self.take_confirmation(now, handle, turn);
         let Some(peers) = context.peers_of(handle, self.term) else { return Step::Waits };
         let (progress, was_idle) = (handle.progress(), self.pass_bytes().is_none());
         let is_lagging = |peer: &&PeerStatus| !peer.in_sync && is_reachable(peer) && peer.replica != handle.replica;
@@ -132,7 +139,10 @@ impl Led {
         }
         context.metrics.compaction_passes.add(self.cleaner.passes() - passes);
         if let Step::Propose(entry) = &step {
-            self.propose(handle, entry.clone());
+            match Confirmed::unless_it_deletes(entry.clone()) {
+                Ok(entry) => self.propose(handle, entry),
+                Err(finish) => self.ask_for_confirmation(handle.log, finish, turn),
+            }
         }
         let mut cleaning = handle.cleaning();
         (cleaning.running, cleaning.stalled) =
@@ -148,10 +158,33 @@ impl Led {
         }
     }
 
-    fn propose(&mut self, handle: &ReplicaHandle, entry: Bytes) {
+    fn ask_for_confirmation(&mut self, log: LogId, finish: Bytes, turn: &Turn<'_>) {
+        let (replicas, used) = (Arc::clone(&turn.context.replicas), self.cleaner.settings());
+        let (sender, confirmation) = oneshot::channel();
+        turn.runtime.spawn(async move {
+            let _ =
+                sender.send(replicas.confirm_unchanged(finish, used, |catalogue| settings_of(catalogue, log)).await);
+        });
+        self.finishing = Some(confirmation);
+    }
+
+    /// After a refusal the cleaner keeps its copy, and proposes the same end again.
+    fn take_confirmation(&mut self, now: MonotonicTime, handle: &ReplicaHandle, turn: &Turn<'_>) {
+        let Some(finishing) = self.finishing.as_mut().filter(|_| self.answers.is_empty()) else { return };
+        let Poll::Ready(confirmation) = Pin::new(finishing).poll(&mut Context::from_waker(turn.waker)) else { return };
+        self.finishing = None;
+        match confirmation {
+            Ok(Ok(finish)) => self.propose(handle, finish),
+            Ok(Err(why)) => self.cleaner.answered(now, Err(why.to_string())),
+            Err(_) => self.cleaner.answered(now, Err("the node stops".to_owned())),
+        }
+    }
+
+    fn propose(&mut self, handle: &ReplicaHandle, entry: Confirmed<Bytes>) {
         let (reply, answer) = oneshot::channel();
-        self.own_bytes += entry.len() as u64;
-        self.answers.push_back((answer, if is_chunk(&entry) { entry.len() } else { 0 }));
+        let bytes = entry.bound().len();
+        self.own_bytes += bytes as u64;
+        self.answers.push_back((answer, if is_chunk(entry.bound()) { bytes } else { 0 }));
         handle.inbox.send(ShardMessage::Compaction { replica: handle.replica, entry, term: self.term, reply });
     }
 
@@ -172,10 +205,9 @@ impl Led {
 }
 
 /// The settings of a partition's topic, if it is to be compacted.
-fn settings_of(context: &NodeContext, handle: &ReplicaHandle) -> Option<CompactionSettings> {
-    let catalogue = context.catalogue();
-    let settings = &catalogue.topic(catalogue.partition_of_log(handle.log)?.topic)?.settings;
-    let compacts = settings.cleanup_policy().compacts() && !handle.log.has_state();
+fn settings_of(catalogue: &Catalogue, log: LogId) -> Option<CompactionSettings> {
+    let settings = deletions::settings_of(catalogue, log)?;
+    let compacts = settings.cleanup_policy().compacts() && !log.has_state();
     (compacts && catalogue.level() >= LEVEL_OF_COMPACTION).then(|| CompactionSettings {
         dirty_ratio: settings.min_cleanable_dirty_ratio(),
         segment_ms: settings.segment_ms(),

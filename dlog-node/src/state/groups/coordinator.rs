@@ -3,6 +3,7 @@
 //! proposals to the shard, and waits for what it asks for.
 
 use super::lists::Led;
+use super::offset_expiry::OffsetExpiry;
 use super::states::LogState;
 use crate::base::clock::agreement::ClockAgreement;
 use crate::base::clock::{Clock, wall_clock};
@@ -47,12 +48,13 @@ pub struct Task {
     pub clock: Clock,
     /// Whether the wall clock can be trusted to expire committed offsets.
     pub clock_agreement: Arc<ClockAgreement>,
-    /// For its queue of errands.
+    /// For its queue of errands, and the confirmation of deletions.
     pub replicas: Arc<Replicas>,
     /// The last time that a coordinator on this node took over from another.
     pub took_over: watch::Sender<MonotonicTime>,
     pub led: Arc<Led>,
     pub expire_every: Duration,
+    pub(super) expiry: Arc<OffsetExpiry>,
 }
 
 impl Environment for Task {
@@ -70,6 +72,11 @@ impl Environment for Task {
 
     fn offsets_retention(&self) -> Duration {
         self.catalogue.borrow().expirations().of_offsets()
+    }
+
+    fn may_expire(&self, expires_ms: i64) -> bool {
+        let Some(now) = self.clock_agreement.wall_clock() else { return false };
+        self.expiry.allows(&self.replicas, expires_ms, (now.0, self.offsets_retention()))
     }
 
     fn allows_dead_jobs(&self) -> bool {
@@ -94,6 +101,9 @@ impl Task {
         loop {
             while let Ok((request, waiting)) = queue.try_recv() {
                 driver.request(request, waiting);
+            }
+            if self.expiry.take_news() {
+                driver.expire_now();
             }
             let leads = leading_term(&progress.borrow());
             let agreed = self.clock_agreement.wall_clock();
@@ -135,6 +145,7 @@ impl Task {
                         Some((request, waiting)) => driver.request(request, waiting),
                         None => return,
                     },
+                    () = self.expiry.answered() => {}
                     () = self.wait_for(wake) => {}
                 },
             }
@@ -200,6 +211,7 @@ mod tests {
         let task = Task {
             took_over: watch::Sender::default(),
             led: Arc::default(),
+            expiry: Arc::default(),
             expire_every: DriverOptions::default().expire_every,
             handle: Arc::new(ReplicaHandle::new(LogId::FIRST_STATE, replica, inbox, seen, None)),
             state: States::new(database).of(replica),
