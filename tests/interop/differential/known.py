@@ -21,7 +21,7 @@ CLUSTER = [
         "There are no requests for delegation tokens, log directories, features and KRaft membership.",
         "dlog lacks these things, or manages them with its own commands.",
         "cluster.versions/all/ApiKeys/(*DelegationToken|AlterReplicaLogDirs): * -> absent",
-        "cluster.versions/all/ApiKeys/(UpdateFeatures|UnregisterBroker|*RaftVoter): * -> absent",
+        "cluster.versions/all/ApiKeys/(UpdateFeatures|Unregister*|*RaftVoter): * -> absent",
     ),
     Known(
         "ListOffsets ends at version 9, OffsetCommit and OffsetFetch at 9, and DescribeLogDirs at 4.",
@@ -30,6 +30,18 @@ CLUSTER = [
         "cluster.versions/all/ApiKeys/ListOffsets: 1-11 -> 1-9",
         "cluster.versions/all/ApiKeys/(OffsetCommit: 2-10 -> 2-9|OffsetFetch: 1-10 -> 1-9)",
         "cluster.versions/all/ApiKeys/DescribeLogDirs: 1-5 -> 1-4",
+    ),
+    Known(
+        "ApiVersions ends at version 4, TxnOffsetCommit at 5, and DeleteGroups at 2.",
+        "Clients choose these by themselves. The newer ones check the ids of the cluster and the node, commit by "
+        "topic id, and add a message to an error.",
+        "cluster.versions/all/ApiKeys/(ApiVersions: 0-5 -> 0-4|TxnOffsetCommit: 0-6 -> 0-5|DeleteGroups: 0-3 -> 0-2)",
+        "cluster.malformed/future ApiVersions: *0005 -> *0004",
+    ),
+    Known(
+        "`share.version` is 1.",
+        "Level 2 turns on Kafka's dead-letter topics. Those of dlog's queues need no feature.",
+        "cluster.versions/all/(Supported|Finalized)Features/share.version/M*: 2 -> 1",
     ),
     Known(
         "CreateTopics 0 and 1 and DeleteTopics 0 work.",
@@ -172,7 +184,7 @@ TOPICS = [
     ),
     Known(
         "`min.compaction.lag.ms` may exceed `max.compaction.lag.ms`, and `compression.gzip.level` may be 0.",
-        "The minimum lag overrides the maximum, and the level has no effect because dlog never recompresses.",
+        "The minimum lag overrides the maximum, and the level has no effect because dlog has fixed levels.",
         "configs.combinations/lags crossed: 40 -> 0",
         "configs.(values|stored_values)/compression.gzip.level/'0': error 40 -> *0",
     ),
@@ -187,6 +199,11 @@ TOPICS = [
         # The two deletions run at once, and the later one finds no topic.
         "topics.delete_by_id/once by each/Responses/"
         "(v/ErrorCode: 42 -> 0|<id of v>: absent -> {error 100}|v+: absent -> {error 3})",
+    ),
+    Known(
+        "A group lists settings that Kafka doesn't list.",
+        "Two are those of dlog's queues. Kafka has the others too, and leaves them out of that answer.",
+        "configs.of_groups/written back/*: absent -> 0",
     ),
     Known(
         "Groups and brokers have fewer settings that can be changed.",
@@ -280,10 +297,9 @@ QUEUES = [
         "queues.verdicts/beyond the end: 42 -> 121",
     ),
     Known(
-        "Overlapping acknowledgements get `INVALID_REQUEST`, and an unknown topic `UNKNOWN_TOPIC_ID`.",
-        "Kafka answers `INVALID_RECORD_STATE` and `UNKNOWN_SERVER_ERROR`.",
+        "Overlapping acknowledgements get `INVALID_REQUEST`.",
+        "Kafka answers `INVALID_RECORD_STATE`.",
         "queues.bad_acknowledgements/overlapping*: *121 -> *42",
-        "queues.sessions/unknown topic: error -1 -> error 100",
     ),
     Known(
         "The answer to an acknowledgement names no leader.",

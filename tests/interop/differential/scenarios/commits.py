@@ -9,7 +9,7 @@ from ..session import scenario
 def from_outside(s):
     t, g = s.topic(partitions=3), s.name("g")
     s.check("unknown group", committed(g, t))
-    s.check("usual", commit(g, t, {0: 5, 1: 2**62}, CommittedMetadata="é", CommittedLeaderEpoch=3))
+    s.check("usual", commit(g, t, {0: 5, 1: 2**62}, CommittedMetadata="é", CommittedLeaderEpoch=10**6))
     s.check("read", committed(g, t, (0, 1, 2)))
     s.check("lower, without metadata", commit(g, t, {0: 1}, CommittedMetadata=None).but(RetentionTimeMs=86_400_000))
     s.check("negative", commit(g, t, {1: -1, 2: -7}, CommittedMetadata="reset"))

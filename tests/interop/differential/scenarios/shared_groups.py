@@ -147,7 +147,7 @@ def commits(s):
     ]:
         commit, stage = build.commit(a.group, t, {partition: 1}), producer.stage(a.group, t, {partition: 1})
         s.check(case, commit.but(MemberId=member, GenerationIdOrMemberEpoch=epoch), errors)
-        s.check(f"{case}, staged", stage.but(MemberId=member, GenerationId=epoch), errors)
+        s.check(f"{case}, staged", stage.but(MemberId=member, GenerationIdOrMemberEpoch=epoch), errors)
     producer.finish()
     asked = {"GroupId": a.group, "MemberId": a.id, "MemberEpoch": first, "Topics": None}
     s.check("read with an old epoch", request("OffsetFetch", Groups=[asked]), errors)
