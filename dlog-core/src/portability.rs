@@ -4,16 +4,17 @@
 //! |---|---|---|
 //! | gzip | a second member with records | librdkafka |
 //! | gzip | a name or a comment above 511 bytes | franz-go, sarama, kafka-go |
+//! | snappy | other versions than 1 in xerial's framing | aiokafka |
 //! | lz4 | linked blocks | Java |
 //! | zstd | a window above 128 MiB | Java and kafka-python; from 1 GiB on also the clients in Go |
 //!
-//! All of them read the other options, and each form of snappy. `test_kafka_frames.py` tries them.
+//! All of them read the other options. `test_kafka_frames.py` tries them.
 
 use crate::batch::{BATCH_HEADER_BYTES, BatchError, BatchHeader};
 use crate::batch_builder::with_body;
 use crate::codec_check::GZIP_START;
 use crate::limits::MIB;
-use crate::{Codec, SizeClass, lz4};
+use crate::{Codec, SizeClass, lz4, snappy};
 use bytes::Bytes;
 use std::io;
 use zstd::zstd_safe;
@@ -32,7 +33,8 @@ const ZSTD_WINDOW_BYTES_MAX: u64 = 128 * MIB as u64;
 pub fn may_be_unportable(header: &BatchHeader, batch: &[u8]) -> bool {
     let body = &batch[BATCH_HEADER_BYTES..];
     match header.codec() {
-        Codec::None | Codec::Snappy => false,
+        Codec::None => false,
+        Codec::Snappy => snappy::has_other_versions(body),
         // The same three bytes can also occur inside a member.
         Codec::Gzip => body[3] & GZIP_HAS_TEXTS != 0 || memchr::memmem::find(&body[1..], &GZIP_START).is_some(),
         Codec::Lz4 => lz4::has_linked_blocks(body),

@@ -36,6 +36,11 @@ pub(crate) fn compress(input: &[u8], out: &mut Vec<u8>) -> Result<(), snap::Erro
     Ok(())
 }
 
+/// Whether `input` is framed, with other versions than those of the Java client.
+pub(crate) fn has_other_versions(input: &[u8]) -> bool {
+    input.starts_with(&MARK) && !input.starts_with(&HEADER)
+}
+
 /// The decompressed `input`, framed or bare, at most `max` bytes.
 pub(crate) fn decompress(input: &[u8], max: usize) -> Result<Vec<u8>, CodecError> {
     let mut output = Vec::new();

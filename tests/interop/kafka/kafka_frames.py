@@ -31,9 +31,7 @@ def snappy(data: bytes) -> bytes:
     return bytes(cramjam.snappy.compress_raw(data))
 
 
-def xerial(
-    versions: bytes = struct.pack(">ii", 1, 1), size: int = 32 << 10, empty_at: int | None = None
-) -> Compress:
+def xerial(versions: bytes = struct.pack(">ii", 1, 1), size: int = 32 << 10, empty_at: int | None = None) -> Compress:
     def compress(data: bytes) -> bytes:
         blocks = [snappy(data[at : at + size]) for at in range(0, len(data), size)]
         if empty_at is not None:

@@ -196,7 +196,9 @@ def values_and_sources(answer):
 
 def defaults_of_the_cluster(answer):
     return {
-        config["Name"]: [[synonym["Name"], synonym["Value"]] for synonym in config["Synonyms"] if synonym["Source"] == 3]
+        config["Name"]: [
+            [synonym["Name"], synonym["Value"]] for synonym in config["Synonyms"] if synonym["Source"] == 3
+        ]
         for config in answer["Results"][0]["Configs"]
     }
 
