@@ -290,7 +290,7 @@ async fn start_engine(
 }
 
 /// Starts the background tasks for leaders, voters, replicas, the clock and the log.
-fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 22] {
+fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 23] {
     [
         tokio::spawn(auth_rules::follow_catalogue(Arc::clone(context))),
         tokio::spawn(Arc::clone(&context.auth).follow_provider()),
@@ -314,6 +314,7 @@ fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 22] {
         tokio::spawn(tier_watch::run(Arc::clone(context))),
         tokio::spawn(indexing::run(Arc::clone(context))),
         tokio::spawn(tiering::run(Arc::clone(context))),
+        tokio::spawn(crate::api::admin::propose_barriers(Arc::clone(context))),
     ]
 }
 

@@ -163,6 +163,15 @@ pub(super) async fn barrier(context: &NodeContext, timeout: Duration) -> Result<
     }
 }
 
+/// Proposes a [`barrier`] whenever a read of the current catalogue needs one. Runs until the node stops.
+pub(crate) async fn propose_barriers(context: std::sync::Arc<NodeContext>) {
+    loop {
+        context.replicas.command_needed().await;
+        // After a failure the read fails too, and the next one asks again.
+        let _ = barrier(&context, crate::shard::replicas::current::ROUND_TIMEOUT).await;
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

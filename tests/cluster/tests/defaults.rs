@@ -149,3 +149,16 @@ fn a_default_tiers_the_first_topic_and_spares_compacted_ones() {
     assert!(run(&cluster, "audit").text().contains("defaults of topics: remote.storage.enable=true"));
     cluster.finish();
 }
+
+#[test]
+fn a_reset_needs_no_other_change_after_an_election() {
+    let turn = Turn::take("defaults-election");
+    let mut cluster = Cluster::start(&turn, 3);
+    cluster.create_topic("own", 1, &["--config", "retention.ms=90d"]);
+    let status = run(&cluster, "cluster status -o json").json();
+    let leader = cluster.index_of(status["metadata_leader"].as_str().expect("there is one"));
+    cluster.nodes[leader].kill();
+    // The metadata group's last entry will be that of its election.
+    assert_eq!(remove_retention(&cluster.nodes[(leader + 1) % 3], "own"), 0);
+    cluster.finish();
+}

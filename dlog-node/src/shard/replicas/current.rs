@@ -9,7 +9,7 @@ use dlog_core::{LogId, LogIndex};
 use dlog_replication::Catalogue;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Mutex, oneshot, watch};
+use tokio::sync::{Mutex, Notify, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
 
 /// The longest round. It covers an election.
@@ -17,13 +17,17 @@ pub const ROUND_TIMEOUT: Duration = Duration::from_secs(4);
 /// The pause between two questions while group 0 has no leader.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
+/// A command is usually applied this soon after its commit.
+const APPLY_TIME: Duration = Duration::from_millis(100);
+
 /// This node's copy of the catalogue, and the last round that asked how far it must be.
 pub struct CatalogueReads {
     catalogue: watch::Receiver<Arc<Catalogue>>,
-    /// It also counts the entries that change nothing.
+    /// The last applied command.
     applied: watch::Receiver<LogIndex>,
     /// The lock is held during a round.
     last: Mutex<Option<Round>>,
+    needs_command: Notify,
 }
 
 #[derive(Clone, Copy)]
@@ -34,7 +38,7 @@ enum Round {
 
 impl CatalogueReads {
     pub fn new(catalogue: watch::Receiver<Arc<Catalogue>>, applied: watch::Receiver<LogIndex>) -> CatalogueReads {
-        CatalogueReads { catalogue, applied, last: Mutex::default() }
+        CatalogueReads { catalogue, applied, last: Mutex::default(), needs_command: Notify::new() }
     }
 }
 
@@ -46,7 +50,7 @@ impl Default for CatalogueReads {
 
 impl Replicas {
     /// The catalogue with all changes that were acknowledged before `asked`. It costs a read index of
-    /// group 0, and no entry. Callers that wait together share a round, also one that fails.
+    /// group 0, and an entry only after an election. Callers that wait together share a round, also one that fails.
     ///
     /// # Errors
     /// `timeout` if group 0 has no majority, or its leader doesn't reach this node.
@@ -66,15 +70,25 @@ impl Replicas {
         Ok(Arc::clone(&self.catalogue_reads.catalogue.borrow()))
     }
 
+    /// Waits until a round needs a command after its read index. The catalogue never gets the entries of
+    /// an election or of a change of voters, so only a later command shows that it is past them.
+    pub(crate) async fn command_needed(&self) {
+        self.catalogue_reads.needs_command.notified().await;
+    }
+
     async fn round(&self) -> Round {
         let (began, mut applied) = (Instant::now(), self.catalogue_reads.applied.clone());
         let catch_up = async {
-            loop {
+            let index = loop {
                 match self.read_index_of_group_zero().await {
-                    Some(index) => return applied.wait_for(|applied| *applied >= index).await.is_ok(),
+                    Some(index) => break index,
                     None => sleep(RETRY_PAUSE).await,
                 }
+            };
+            if timeout(APPLY_TIME, applied.wait_for(|applied| *applied >= index)).await.is_err() {
+                self.catalogue_reads.needs_command.notify_one();
             }
+            applied.wait_for(|applied| *applied >= index).await.is_ok()
         };
         match timeout(ROUND_TIMEOUT, catch_up).await {
             Ok(true) => Round::Succeeded { began },
