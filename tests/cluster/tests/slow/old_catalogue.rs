@@ -72,17 +72,20 @@ fn a_node_that_misses_a_change_deletes_nothing_by_the_old_settings() {
             assert_eq!(read.text().lines().count(), RECORDS, "{topic}");
         }
     };
-    // The warning comes once retention and compaction have had several turns.
-    wait::until("health warns", wait::LONG, || {
+    let has_deleted = || {
+        let ran = dlog_at(between, "topic describe expiring -o json").run();
+        ran.code == Some(0) && partitions(&ran.json())[led[4] as usize]["log_start"].as_u64() > Some(0)
+    };
+    // The warning comes once retention and compaction have had several turns. On a busy machine, an
+    // election may first give the partition or the metadata group a leader that reaches all nodes.
+    wait::until("health warns, or a current leader deletes", wait::LONG, || {
         assert_whole();
-        dlog_at(between, "cluster health -o json").run().text().contains("deletions_wait").then_some(())
+        let warns = dlog_at(between, "cluster health -o json").run().text().contains("deletions_wait");
+        (warns || has_deleted()).then_some(())
     });
 
     hosts.heal();
-    wait::until("retention goes on", wait::LONG, || {
-        let described = cluster.try_describe("expiring").ok()?;
-        (partitions(&described)[led[4] as usize]["log_start"].as_u64() > Some(0)).then_some(())
-    });
+    wait::until("retention goes on", wait::LONG, || has_deleted().then_some(()));
     wait::until("the warning ends", wait::LONG, || cluster.reasons("deletions_wait").is_empty().then_some(()));
     assert_whole();
     cluster.finish();
