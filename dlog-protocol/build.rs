@@ -3,7 +3,7 @@
 use prost::Message;
 use std::path::PathBuf;
 
-const FILES: [&str; 17] = [
+const FILES: [&str; 18] = [
     "dlog/v1/common.proto",
     "dlog/v1/log.proto",
     "dlog/v1/admin.proto",
@@ -21,6 +21,7 @@ const FILES: [&str; 17] = [
     "dlog/v1/security.proto",
     "dlog/v1/peer.proto",
     "dlog/v1/recoveries.proto",
+    "dlog/v1/links.proto",
 ];
 
 /// The types that are new in version 0.7. Older ones can get no fields.

@@ -364,9 +364,11 @@ impl Client {
         T: Send + 'static,
         F: Future<Output = Result<Response<T>, Status>> + Send + 'static,
     {
-        let mut tries = Tries::new(retry, random_seed());
+        let (mut tries, mut named) = (Tries::new(retry, random_seed()), None::<String>);
         loop {
-            let addresses = self.addresses(first);
+            let mut addresses = self.addresses(first);
+            // A node that is behind names another, which a new client may not know yet.
+            addresses.extend(named.take().filter(|named| !addresses.contains(named)));
             tries.set_elsewhere(addresses.len() > 1);
             let (mut last, mut strangers) = (None, 0);
             for address in &addresses {
@@ -376,6 +378,9 @@ impl Client {
                 match self.call(address, within, |connection| call(connection, within)).await {
                     Ok(answer) => return Ok(answer),
                     Err(error) => {
+                        if error.code() == ErrorCode::Unavailable {
+                            named = error.detail().leader_address.clone().or(named);
+                        }
                         strangers += usize::from(error.code() == ErrorCode::WrongCluster);
                         self.view().is_replaced |= strangers == addresses.len();
                         last = Some(more_telling(last, tries.judge(error)?));

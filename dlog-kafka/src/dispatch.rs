@@ -59,6 +59,7 @@ pub async fn answer(
     address: Option<IpAddr>,
     request: Request,
 ) -> Result<Option<(EncodedResponse, Reservation)>, Fault> {
+    super::elsewhere::check_current(broker, request.key()).await?;
     let mut memory = broker.context().memory().answers.reservation();
     loop {
         let Some(answer) = handle(broker, session, address, request.clone(), &mut memory).await? else {

@@ -51,9 +51,13 @@ pub async fn handle(
         }
         ApiKey::Metadata => {
             let client = api_versions::printable(request.client_id().unwrap_or_default());
-            reply!(request, it.distinct => metadata::answer(broker, it, version, &client).await)
+            let referral = session.referrals.next(broker).await?;
+            reply!(request, it.distinct => metadata::answer(broker, it, version, &client, referral).await)
         }
-        ApiKey::InitProducerId => reply!(request, it => steps::init(&call, &it).await),
+        ApiKey::InitProducerId => reply!(request, it => {
+            let answer = steps::init(&call, &it).await;
+            super::elsewhere::check_repeatable(broker, answer.error_code).map(|()| answer)?
+        }),
         ApiKey::AddPartitionsToTxn => reply!(request, it.distinct => steps::add_partitions(&call, it).await),
         ApiKey::AddOffsetsToTxn => reply!(request, it => steps::add_group(&call, it).await),
         ApiKey::EndTxn => reply!(request, it => steps::end(&call, it).await),
@@ -148,7 +152,7 @@ async fn handle_group(
         ApiKey::SyncGroup => reply!(request, it => membership::sync(broker, it, version).await),
         ApiKey::Heartbeat => reply!(request, it => membership::heartbeat(broker, it).await),
         ApiKey::LeaveGroup => reply!(request, it => membership::leave(broker, it, version).await),
-        ApiKey::FindCoordinator => reply!(request, it => find_coordinator::answer(broker, it, version).await),
+        ApiKey::FindCoordinator => reply!(request, it => find_coordinator::answer(broker, it, version).await?),
         ApiKey::OffsetCommit => reply!(request, it => commits::commit(broker, it).await),
         ApiKey::TxnOffsetCommit => reply!(request, it => commits::stage(broker, it, version).await),
         ApiKey::OffsetFetch => reply!(request, it.distinct => committed_offsets::fetch(broker, it, version).await),

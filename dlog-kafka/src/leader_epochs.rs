@@ -45,13 +45,13 @@ async fn end_of(
 ) -> Result<Option<(Term, Offset)>, i16> {
     let (replica, current) = broker.leading(Operation::Describe, topic, asked.partition, asked.current_leader_epoch)?;
     let to_kafka = |error| broker.number(&error);
-    let Some(wanted) = u64::try_from(asked.leader_epoch).ok().map(Term).filter(|term| *term <= current) else {
-        return Ok(None);
-    };
+    let wanted = u64::try_from(asked.leader_epoch).ok().map(Term).filter(|term| *term <= current);
+    // Only a confirmed leader knows that a term hasn't begun.
+    let asked = replica.ask_for_end().map_err(to_kafka)?;
+    let end = replica.end_as_leader(asked, current, deadline).await.map_err(to_kafka)?;
+    let Some(wanted) = wanted else { return Ok(None) };
     // The answer must not be below what the client has read. The last entries may not be in their
     // segment yet.
-    let asked = replica.ask_for_end().map_err(to_kafka)?;
-    let end = replica.end_once_known(asked, deadline).await.map_err(to_kafka)?;
     replica.in_segments(end, deadline).await.map_err(to_kafka)?;
     // The first entry of the current term may not be in a segment yet.
     let found = replica.term_end(wanted).filter(|_| wanted < current);

@@ -31,6 +31,7 @@ mod describe_topic_partitions;
 mod dispatch;
 mod dropped_versions;
 mod elect_leaders;
+mod elsewhere;
 mod errors;
 mod fetch;
 mod fetch_answer;

@@ -100,7 +100,7 @@ struct Found {
 impl Asked {
     async fn find(self, what: i64, isolation: Isolation, deadline: Instant) -> Result<Option<Found>, ErrorDetail> {
         let Asked { replica, end, term } = self;
-        let mut end = replica.end_once_known(end, deadline).await?;
+        let mut end = replica.end_as_leader(end, term, deadline).await?;
         // A new log has no term of its own until the leader's first entry is written.
         let first_term = (end == Offset(0)).then_some(term);
         if isolation == Isolation::Committed {
@@ -112,8 +112,8 @@ impl Asked {
             LATEST => return place(end, Some(term)),
             TIERED if replica.tiered_offsets().is_empty() => return Ok(None),
             TIERED => return at(Offset(replica.tiered_offsets().end.0 - 1)).await,
-            EARLIEST => return at(replica.log_start()).await,
-            EARLIEST_LOCAL => return at(replica.local_start()).await,
+            EARLIEST => return at(replica.committed_log_start()).await,
+            EARLIEST_LOCAL => return at(replica.local_start().max(replica.committed_log_start())).await,
             GREATEST_TIME => TimeQuery::Greatest,
             time => TimeQuery::AtOrAfter(TimestampMs(time)),
         };

@@ -1,6 +1,7 @@
 //! Metadata: lists nodes, topics, and the partitions' leaders and replicas. Clients connect to the
 //! addresses in this answer.
 
+use super::elsewhere::{Referral, Trouble};
 use super::errors::{self, KafkaError};
 use super::{Broker, authorized, topic_ids};
 use dlog_core::error::ErrorCode;
@@ -27,11 +28,19 @@ use tokio::time::Instant;
 const CATALOGUE_AGE_MAX: Duration = Duration::from_millis(200);
 /// From this version on, a topic in the answer needs no name.
 const NAMELESS_SINCE: i16 = 12;
+/// `LEADER_NOT_AVAILABLE`, for a topic of which this node can't tell whether it exists. Clients ask again.
+const NOT_KNOWN_YET: i16 = 5;
 
 /// A topic in the request, or the error for it.
 type Wanted = Result<TopicRef, ResponseError>;
 
-pub async fn answer(broker: &Broker, request: MetadataRequest, version: i16, client: &str) -> MetadataResponse {
+pub async fn answer(
+    broker: &Broker,
+    request: MetadataRequest,
+    version: i16,
+    client: &str,
+    referral: Option<Referral>,
+) -> MetadataResponse {
     let context = broker.context();
     let cluster = context.cluster_id();
     // In version 0, an empty list means all topics.
@@ -53,13 +62,23 @@ pub async fn answer(broker: &Broker, request: MetadataRequest, version: i16, cli
         None => catalogue.topics().filter(is_seen).collect(),
     };
     let replication = broker.metadata.replication(&catalogue, &infos).await;
+    let describe = |info: &TopicInfo| match referral.map(|referral| referral.trouble) {
+        // The name may mean another topic by now, or one with more partitions.
+        Some(Trouble::Behind) => {
+            let name = StrBytes::from_string(info.name.to_string());
+            MetadataResponseTopic::default().with_name(Some(name.into())).with_error_code(NOT_KNOWN_YET)
+        }
+        _ => topic_message(context, &catalogue, info, &replication),
+    };
     let mut topics: Vec<MetadataResponseTopic> = match &wanted {
-        None => infos.iter().map(|info| topic_message(context, &catalogue, info, &replication)).collect(),
+        None => infos.iter().copied().map(describe).collect(),
         Some(wanted) => {
             let answer = |(asked, topic): &(MetadataRequestTopic, Wanted)| match topic {
                 Ok(topic) => match found(topic) {
-                    Some(info) => topic_message(context, &catalogue, info, &replication),
-                    None if matches!(topic, TopicRef::Id(_)) => missing(asked, ResponseError::UnknownTopicId.code()),
+                    Some(info) => describe(info),
+                    None if matches!(topic, TopicRef::Id(_)) && refused != Some(NOT_KNOWN_YET) => {
+                        missing(asked, ResponseError::UnknownTopicId.code())
+                    }
                     None => missing(asked, refused.unwrap_or(ResponseError::UnknownTopicOrPartition.code())),
                 },
                 Err(error) => missing(asked, error.code()),
@@ -77,11 +96,13 @@ pub async fn answer(broker: &Broker, request: MetadataRequest, version: i16, cli
     }
     let controller = controller(broker);
     let named = topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.leader_id);
-    answer
+    let mut answer = answer
         .with_brokers(brokers(context, &catalogue, &named.chain([controller]).collect()))
         .with_cluster_id(Some(StrBytes::from_string(topic_ids::cluster_text(cluster))))
         .with_controller_id(controller)
-        .with_topics(topics)
+        .with_topics(topics);
+    referral.inspect(|referral| referral.apply(broker, &mut answer));
+    answer
 }
 
 /// Returns a topic of the request as an answer with an error repeats it, and what it means. An id
@@ -128,7 +149,9 @@ async fn find_missing(
     if names.is_empty() {
         return None;
     }
-    catch_up(broker).await;
+    if !catch_up(broker).await {
+        return Some(NOT_KNOWN_YET);
+    }
     if !may_create {
         return None;
     }
@@ -153,11 +176,10 @@ pub async fn catch_up_if_missing<'a>(broker: &Broker, mut names: impl Iterator<I
     }
 }
 
-/// Updates the catalogue, unless that was done a moment ago. If group 0 doesn't answer, the
-/// catalogue stays as it is.
-async fn catch_up(broker: &Broker) {
+/// Updates the catalogue, unless that was done a moment ago. Returns `false` if group 0 doesn't answer.
+async fn catch_up(broker: &Broker) -> bool {
     let since = Instant::now().checked_sub(CATALOGUE_AGE_MAX).unwrap_or_else(Instant::now);
-    let _ = broker.metadata.catch_up(since).await;
+    broker.metadata.catch_up(since).await.is_ok()
 }
 
 fn missing(asked: &MetadataRequestTopic, error: i16) -> MetadataResponseTopic {
@@ -195,8 +217,7 @@ pub fn topic_message(
             .with_offline_replicas(brokers(state.offline));
         match state.leader {
             Some((node, term)) => message.with_leader_id(broker_id(node)).with_leader_epoch(errors::epoch(term)),
-            // Never guess the leader: librdkafka would keep a wrong leader as long as the epoch is
-            // the same.
+            // Only a node that is cut off guesses a leader (`elsewhere.rs`).
             None => message.with_leader_id(BrokerId(-1)).with_error_code(ResponseError::LeaderNotAvailable.code()),
         }
     });
@@ -216,7 +237,7 @@ pub fn brokers(
 ) -> Vec<MetadataResponseBroker> {
     let own = context.node_id();
     let all: BTreeSet<NodeId> = catalogue.nodes().map(|info| info.node).chain([own]).collect();
-    let nodes = usable(&all, |node| node == own || context.may_be_up(node), named);
+    let nodes = usable(&all, |node| node == own || (context.may_be_up(node) && !context.is_peer_behind(node)), named);
     let broker = |node: NodeId| {
         let (host, port) = endpoint(context, node)?;
         let rack = catalogue.node(node).and_then(|info| info.rack.clone());
@@ -231,7 +252,7 @@ pub fn brokers(
     nodes.into_iter().filter_map(broker).collect()
 }
 
-/// Leaves out the nodes that are down, as Kafka does. Clients send requests to any broker in the
+/// Leaves out the nodes that are down or behind, as Kafka does. Clients send requests to any broker in the
 /// list, or to all of them, and fail if one is down.
 fn usable(all: &BTreeSet<NodeId>, is_heard: impl Fn(NodeId) -> bool, named: &BTreeSet<BrokerId>) -> Vec<NodeId> {
     // A node that hears no majority may be cut off itself. Its clients need the way to the others.

@@ -14,6 +14,7 @@ use dlog_core::transaction::InTransaction;
 use dlog_core::{Codec, LogId, NodeId, Offset, PartitionIndex, RecordError, Term};
 use dlog_node::api::admission::{NotAdmitted, Origin};
 use dlog_node::api::append::{Acked, AppendError, Checked, Submission, Submitted, check, hand_over};
+use dlog_node::api::first_batches::awaits_first_batch;
 use dlog_node::api::successor;
 use dlog_node::auth::{Direction, Operation};
 use dlog_protocol::{Acks, TopicRef};
@@ -229,7 +230,11 @@ async fn send(broker: &Broker, order: &Order, version: i16, mut submission: Subm
             return refused(Some(log), &error, refusal);
         }
     };
-    let waits = producer.and_then(|producer| order.waits(log, producer));
+    let waits = producer.and_then(|producer| {
+        let awaits_first = || !registers(&submission) && awaits_first_batch(broker.context(), log, producer);
+        // Every client sends a batch again after this error, with the same sequence number.
+        order.waits(log, producer).or_else(|| awaits_first().then(|| ResponseError::NotEnoughReplicas.code()))
+    });
     // As in Kafka, a producer that was silent for a day may go on with its next sequence number. An
     // error would end the producer. In the new protocol, every transaction begins with 0.
     checked.any_first_sequence = waits.is_none() && !registers(&submission);

@@ -8,6 +8,7 @@ pub mod cluster;
 pub mod copy;
 pub mod diagnostics;
 pub mod direct_routes;
+pub mod first_batches;
 pub mod groups;
 pub mod ids;
 pub mod kv;

@@ -10,6 +10,7 @@ pub mod cleaner;
 pub mod clocks;
 pub mod compare;
 pub mod confirmations;
+pub mod connectivity;
 mod first_answers;
 pub mod health_issues;
 pub mod indexing;

@@ -290,7 +290,7 @@ async fn start_engine(
 }
 
 /// Starts the background tasks for leaders, voters, replicas, the clock and the log.
-fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 23] {
+fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 25] {
     [
         tokio::spawn(auth_rules::follow_catalogue(Arc::clone(context))),
         tokio::spawn(Arc::clone(&context.auth).follow_provider()),
@@ -304,6 +304,8 @@ fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 23] {
         tokio::spawn(clocks::compare(Arc::clone(context))),
         tokio::spawn(ages::keep_asking(Arc::clone(context))),
         tokio::spawn(links::keep_probing(Arc::clone(context))),
+        tokio::spawn(crate::cluster::connectivity::keep_watching(Arc::clone(context))),
+        tokio::spawn(crate::api::admin::keep_producer_ids(Arc::clone(context))),
         tokio::spawn(lost_nodes::keep_probing(Arc::clone(context))),
         tokio::spawn(lag::keep_measuring(Arc::clone(context))),
         tokio::spawn(monitor::run(Arc::clone(context))),

@@ -13,3 +13,4 @@ pub mod outgoing;
 pub mod pool;
 pub mod presence;
 pub mod removed;
+pub mod state;

@@ -48,4 +48,5 @@ bounded! {
     security_client, security_server: security_client::SecurityClient, security_server::SecurityServer, Security;
     peer_client, peer_server: peer_client::PeerClient, peer_server::PeerServer, Peer;
     recovery_peer_client, recovery_peer_server: recovery_peer_client::RecoveryPeerClient, recovery_peer_server::RecoveryPeerServer, RecoveryPeer;
+    relay_peer_client, relay_peer_server: relay_peer_client::RelayPeerClient, relay_peer_server::RelayPeerServer, RelayPeer;
 }

@@ -254,7 +254,10 @@ fn check_node(info: &NodeInfo, report: Option<&NodeReport>, reasons: &mut Reason
             false => "the node is part of the cluster but has never registered".to_owned(),
         };
         let named = text::flag("--name", name);
-        let next = format!("start it again (dlog serve {named} with all its usual settings), or check its log");
+        let next = format!(
+            "if it doesn't run, start it again (dlog serve {named} with all its usual settings); otherwise check its \
+             log and its network"
+        );
         reasons.add(Reason::new("node_down", name, detail, next));
         return;
     };
@@ -262,7 +265,12 @@ fn check_node(info: &NodeInfo, report: Option<&NodeReport>, reasons: &mut Reason
         let next = "wait a moment; if it persists, check the node's log";
         reasons.add(Reason::new("node_not_registered", name, "the node answers but has not registered yet", next));
     }
-    report.problems.iter().for_each(|problem| reasons.add(problem.clone()));
+    for problem in &report.problems {
+        // Both ends of a link report it.
+        if !reasons.reasons.contains(problem) {
+            reasons.add(problem.clone());
+        }
+    }
 }
 
 fn check_group_zero(
@@ -287,7 +295,7 @@ fn check_group_zero(
     let wanted = voter_count(nodes).max(voters.len());
     if in_sync < wanted {
         let detail = format!("{in_sync} of {wanted} voters of the metadata group are in sync");
-        let next = "wait if a node has just started, else start the nodes that are down; see dlog cluster status";
+        let next = "wait if a node has just started, else deal with the nodes and links above; see dlog cluster status";
         reasons.add(Reason::new("metadata_under_replicated", SUBJECT, detail, next));
     }
     if report.changing {
@@ -312,7 +320,7 @@ fn without_quorum(catalogue: &Catalogue, reports: &BTreeMap<NodeId, NodeReport>,
         true => {
             "wait for an election (dlog cluster health --wait); if it persists, check the logs of its nodes".to_owned()
         }
-        false => format!("start {} again: a majority of the voters must be up", down.join(", ")),
+        false => format!("start {} again, or repair the network: a majority of the voters must be up", down.join(", ")),
     };
     Reason::new("metadata_without_leader", subject, detail, next)
 }

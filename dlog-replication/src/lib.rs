@@ -16,6 +16,7 @@ pub mod bootstrap;
 pub mod catalogue;
 mod changes;
 pub mod command;
+pub mod connectivity;
 pub mod copyset;
 pub mod health;
 pub mod intent;

@@ -1,7 +1,8 @@
 //! FindCoordinator: tells which node coordinates a consumer group or a transactional id.
 
 use crate::metadata::{broker_id, endpoint};
-use crate::{Broker, transactions};
+use crate::request::Fault;
+use crate::{Broker, elsewhere, transactions};
 use dlog_core::NodeId;
 use dlog_core::error::ErrorCode;
 use dlog_node::api::groups::{finding, partition_of};
@@ -18,7 +19,18 @@ const TRANSACTION: i8 = 1;
 /// From this version on, a request can name several keys.
 const SEVERAL_SINCE: i16 = 4;
 
-pub async fn answer(broker: &Broker, request: FindCoordinatorRequest, version: i16) -> FindCoordinatorResponse {
+pub async fn answer(
+    broker: &Broker,
+    request: FindCoordinatorRequest,
+    version: i16,
+) -> Result<FindCoordinatorResponse, Fault> {
+    let answer = find_all(broker, request, version).await;
+    let mut errors = answer.coordinators.iter().map(|found| found.error_code).chain([answer.error_code]);
+    errors.try_for_each(|error| elsewhere::check_repeatable(broker, error))?;
+    Ok(answer)
+}
+
+async fn find_all(broker: &Broker, request: FindCoordinatorRequest, version: i16) -> FindCoordinatorResponse {
     let kind = request.key_type;
     let response = FindCoordinatorResponse::default();
     if version >= SEVERAL_SINCE {

@@ -51,6 +51,8 @@ use std::time::Duration;
 
 /// Longest wait for group 0, whatever the caller's own deadline.
 pub(super) const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
+/// The pause after a failed request for the reserve of producer ids.
+const RESERVE_BACKOFF: Duration = Duration::from_secs(2);
 
 /// Converts the rejection of a command to an error for the client, with outcome rejected.
 pub(super) fn rejection(rejection: &Rejection) -> ErrorDetail {
@@ -93,8 +95,22 @@ pub async fn allocate_producer_ids(context: &NodeContext, count: u32) -> Result<
     context.producer_ids.take(count, || take_block(context)).await
 }
 
+/// Keeps a block of producer ids in reserve, so that producers can start while group 0 doesn't answer.
+/// Runs until the node stops.
+pub(crate) async fn keep_producer_ids(context: std::sync::Arc<NodeContext>) {
+    let _ = context.registered.clone().wait_for(|registered| *registered).await;
+    loop {
+        context.producer_ids.lacks_reserve().await;
+        match take_block(&context).await {
+            Ok(block) => context.producer_ids.set_reserve(block),
+            Err(_) => tokio::time::sleep(RESERVE_BACKOFF).await,
+        }
+    }
+}
+
 /// Allocates a block of producer ids in the catalogue.
 async fn take_block(context: &NodeContext) -> Result<(ProducerId, u32), ErrorDetail> {
+    context.check_reaches_metadata()?;
     let allocate = CommandBody::AllocateProducerIds(AllocateProducerIds { count: PRODUCER_ID_BLOCK });
     match context.group_zero.execute(&command(allocate), COMMAND_TIMEOUT).await? {
         CommandOutcome::ProducerIds { first, count } => Ok((first, count)),
@@ -125,6 +141,7 @@ pub(crate) async fn execute(
     id: Option<CommandId>,
     body: CommandBody,
 ) -> Result<CommandOutcome, ErrorDetail> {
+    context.check_reaches_metadata()?;
     let command = id.map_or_else(|| command(body.clone()), |id| Command::new(id, body.clone()));
     let what = audit::describe(&context.catalogue(), &body);
     let command = Command { audit: audit::entry(context, caller, &what), ..command };
@@ -155,6 +172,7 @@ pub(super) async fn execute_unaudited(context: &NodeContext, body: CommandBody) 
 /// # Errors
 /// As [`crate::state::group_zero::GroupZero::execute`].
 pub(super) async fn barrier(context: &NodeContext, timeout: Duration) -> Result<(), ErrorDetail> {
+    context.check_reaches_metadata()?;
     // No topic has an empty name, so the catalogue always rejects this.
     let nothing = command(CommandBody::DeleteTopic(DeleteTopic::default()));
     match context.group_zero.execute(&nothing, timeout).await? {

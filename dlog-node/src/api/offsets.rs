@@ -28,6 +28,8 @@ struct Asked {
     answer: Option<EndAsked>,
     /// Whether all records below the answer must be readable on this replica.
     readable: bool,
+    /// The term in which the replica must still lead.
+    led_in: Option<dlog_core::Term>,
 }
 
 /// Returns the offsets of each partition, or its error.
@@ -83,11 +85,11 @@ fn ask(context: &NodeContext, log: LogId, request: &ListOffsetsInput) -> Result<
     if request.local {
         let handle = context.replica(log)?;
         let answer = request.linearizable.then(|| handle.ask_for_end()).transpose()?;
-        return Ok(Asked { handle, answer, readable: request.linearizable });
+        return Ok(Asked { handle, answer, readable: request.linearizable, led_in: None });
     }
-    let (handle, _) = context.leading_replica(log)?;
+    let (handle, progress) = context.leading_replica(log)?;
     let answer = Some(handle.ask_for_end()?);
-    Ok(Asked { handle, answer, readable: false })
+    Ok(Asked { handle, answer, readable: false, led_in: Some(progress.term) })
 }
 
 impl Asked {
@@ -102,6 +104,7 @@ impl Asked {
             Some(answer) => answer.answer(deadline).await?,
             None => self.handle.progress().high_watermark,
         };
+        self.led_in.map_or(Ok(()), |term| self.handle.check_leads_in(term))?;
         if self.readable {
             self.handle.in_segments(high_watermark, deadline).await?;
         }
@@ -110,7 +113,10 @@ impl Asked {
             Isolation::Committed => self.handle.progress().last_stable().min(high_watermark),
             _ => high_watermark,
         };
-        let (log_start, reader) = (self.handle.log_start(), PartitionReader::new(&self.handle, isolation));
+        let (log_start, reader) = (
+            self.handle.committed_log_start().min(high_watermark.max(self.handle.log_start())),
+            PartitionReader::new(&self.handle, isolation),
+        );
         let at_offset = match request.at {
             Some(at) => reader.find_time(TimeQuery::AtOrAfter(at), end, deadline).await?,
             None => None,

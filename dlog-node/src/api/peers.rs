@@ -202,6 +202,13 @@ impl PeerApi {
         Ok(self.auth.report(self.context(&request.cluster_id)?.node_id().0, request.with_callers))
     }
 
+    /// The report of a third node, for one whose link to it is cut.
+    pub async fn relay_report(&self, relay: v1::RelayReportRequest) -> Result<v1::NodeReportResponse, ErrorDetail> {
+        let request = relay.request.unwrap_or_default();
+        let peers = &self.context(&request.cluster_id)?.peers;
+        peers.report(NodeId(relay.node_id), request, report::REPORT_TIMEOUT).await
+    }
+
     pub async fn node_report(&self, request: &v1::NodeReportRequest) -> Result<v1::NodeReportResponse, ErrorDetail> {
         Ok(report::local_report(self.context(&request.cluster_id)?, request).await)
     }

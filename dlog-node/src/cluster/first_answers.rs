@@ -7,7 +7,6 @@
 use crate::state::context::{FIRST_MOMENTS, NodeContext};
 use dlog_core::LogId;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
-use dlog_replication::quorum::majority;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
@@ -36,14 +35,6 @@ impl NodeContext {
         }
         let text = "this node has just started, and is still catching up with the cluster; try again, or use another";
         Err(ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Service, text))
-    }
-
-    /// Whether so many of group 0's voters are known not to run that no majority is left.
-    fn majority_has_ended(&self) -> bool {
-        let catalogue = self.catalogue();
-        let voters = &catalogue.metadata_voters().intended;
-        !voters.is_empty()
-            && voters.iter().filter(|node| !self.links.has_ended(**node)).count() < majority(voters.len())
     }
 
     /// Whether another node leads group 0. A leader itself can't be behind, even if its disk is too

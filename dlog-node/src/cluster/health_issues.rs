@@ -6,6 +6,7 @@ mod damage;
 mod disks;
 pub mod fullness;
 mod groups;
+mod links;
 pub mod mirrors;
 mod producers;
 pub mod stalls;
@@ -42,7 +43,8 @@ pub fn health_issues(context: &NodeContext) -> Vec<NodeTrouble> {
     let all = all.chain(damage::issues(context)).chain(groups::issues(context)).chain(fullness::issues(context));
     let all = all.chain(super::queues::issues(context)).chain(addresses::issues(context)).chain(oversized(context));
     let all = all.chain(producers::issue(context)).chain(super::tokens::near_limit(context));
-    let all = all.chain(super::lost_nodes::issues(context)).chain(deletions_wait(context));
+    let all =
+        all.chain(super::lost_nodes::issues(context)).chain(deletions_wait(context)).chain(links::issues(context));
     all.chain(compaction(context)).chain(super::transactions::stuck(context)).chain(tier::issues(context)).collect()
 }
 

@@ -120,13 +120,18 @@ fn wanted_transfers(context: &NodeContext) -> Vec<WantedTransfer> {
     // A node that is drained must hand over to somebody.
     let is_choosy = catalogue.may_lead(context.node_id());
     let avoided = if is_choosy { context.links.avoided(context.clock.now()) } else { Vec::new() };
+    let connectivity = context.connectivity();
+    // It would hand the leadership back. The rank of a node of version 0.7 is unknown.
+    let is_worse_off =
+        |node| connectivity.rank_of(node).is_some_and(|it| Some(it) < connectivity.rank_of(connectivity.node));
     let mut wanted_transfers = Vec::new();
     for shard in &context.shards {
         let all = shard.status.lock().expect("no holder panics");
         for (replica, status) in all.iter().filter(|(_, status)| status.progress.role == Role::Leader) {
             let fits = |preferred: ReplicaId| {
                 let mut peers = status.peers.iter().filter(|peer| peer.in_sync && peer.has_room);
-                peers.any(|peer| peer.replica == preferred) && !avoided.contains(&preferred.node())
+                let is_avoided = avoided.contains(&preferred.node()) || (is_choosy && is_worse_off(preferred.node()));
+                peers.any(|peer| peer.replica == preferred) && !is_avoided
             };
             wanted_transfers.extend(WantedTransfer::of(&catalogue, status.log, *replica, fits));
         }

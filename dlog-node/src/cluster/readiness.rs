@@ -79,6 +79,9 @@ impl Readiness {
         if let Some(issue) = context.shards.iter().find_map(|shard| shard.disk_health.issue()) {
             return Err(issue.detail);
         }
+        if context.links.is_behind() {
+            return Err("this node's cluster metadata is out of date: see `dlog cluster health`".into());
+        }
         let leader = context.replicas.get(LogId::GROUP_ZERO).and_then(|replica| replica.progress().leader);
         if leader.is_none() {
             return Err("this node knows no leader of the metadata group: is a majority of its nodes up?".into());

@@ -6,6 +6,7 @@ use crate::shard::replicas::{ReplicaHandle, ReplicaProgress};
 use crate::shard::shard_of;
 use crate::state::context::NodeContext;
 use dlog_consensus::{Role, Standing, Status};
+use dlog_core::error::ErrorDetail;
 use dlog_core::{LogId, NodeId};
 use dlog_protocol::v1::{Compaction, NodeReportRequest, NodeReportResponse, ReplicaReport, ReplicaRole};
 use dlog_replication::Catalogue;
@@ -16,6 +17,9 @@ use tokio::task::JoinSet;
 
 /// A node that doesn't answer within this counts as down: about the longest election timeout.
 pub const REPORT_TIMEOUT: Duration = Duration::from_millis(1000);
+/// The timeout for a node that has no stream to this one. A command may need several rounds of reports,
+/// and clients give it two seconds before they try another node.
+const ABSENT_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// This node's own report. The caller must check the cluster id of `request`.
 pub async fn local_report(context: &NodeContext, request: &NodeReportRequest) -> NodeReportResponse {
@@ -164,6 +168,23 @@ pub async fn gather(
     gather_of(context, nodes, request).await
 }
 
+/// Asks another node for its report, through a peer if the link to it is cut.
+///
+/// # Errors
+/// If it doesn't answer in time.
+pub async fn ask(
+    context: &NodeContext,
+    node: NodeId,
+    request: NodeReportRequest,
+) -> Result<NodeReportResponse, ErrorDetail> {
+    let is_cut = context.links.cut().contains(&node);
+    match is_cut.then(|| context.connectivity().relay_to(node)).flatten() {
+        Some(relay) => context.peers.report_through((relay, node), request, REPORT_TIMEOUT).await,
+        None if context.may_be_up(node) => context.peers.report(node, request, REPORT_TIMEOUT).await,
+        None => context.peers.report(node, request, ABSENT_TIMEOUT).await,
+    }
+}
+
 /// As [`gather`], but only for these nodes and this one.
 pub async fn gather_of(
     context: &Arc<NodeContext>,
@@ -176,7 +197,7 @@ pub async fn gather_of(
     for node in nodes.into_iter().filter(|node| *node != own) {
         reports.insert(node, None);
         let (context, request) = (Arc::clone(context), request.clone());
-        tasks.spawn(async move { (node, context.peers.report(node, request, REPORT_TIMEOUT).await) });
+        tasks.spawn(async move { (node, ask(&context, node, request).await) });
     }
     reports.insert(own, Some(local_report(context, request).await));
     while let Some(joined) = tasks.join_next().await {

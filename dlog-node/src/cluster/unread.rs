@@ -2,6 +2,7 @@
 
 use crate::cluster::report::REPORT_TIMEOUT;
 use crate::shard::read::PartitionReader;
+use crate::shard::replicas::ReplicaHandle;
 use crate::state::context::NodeContext;
 use dlog_core::{LogId, NodeId, Offset};
 use dlog_protocol::v1::{LogPlace, UnreadRecords};
@@ -11,25 +12,37 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-/// The longest wait for the object store or a new leader.
-/// It is shorter than [`REPORT_TIMEOUT`], after which the asking node gives up.
+/// The longest wait for the object store.
 const WAIT_MAX: Duration = Duration::from_millis(300);
+/// The longest wait until a majority confirms the leader. It is shorter than [`REPORT_TIMEOUT`], after
+/// which the asking node gives up.
+const CONFIRMED_WITHIN: Duration = Duration::from_millis(800);
 
 /// A log, and the next offset to read.
 pub type Place = (LogId, Offset);
 
-/// Reports the unread records after each place whose log this node leads, if it knows that log's end.
+/// Reports the unread records after each place whose log this node leads, once a majority has confirmed that.
 pub async fn here(context: &NodeContext, places: Vec<LogPlace>) -> Vec<UnreadRecords> {
-    let deadline = Instant::now() + WAIT_MAX;
+    let (deadline, confirmed_by) = (Instant::now() + WAIT_MAX, Instant::now() + CONFIRMED_WITHIN);
     let start = |place: LogPlace| {
         let reader = PartitionReader::committed(&context.leading_replica(LogId(place.log)).ok()?.0);
         let passed = reader.pass_hidden_tiered(Offset(place.offset).max(reader.replica.log_start()), deadline);
         Some((reader, place, passed))
     };
     let started: Vec<_> = places.into_iter().filter_map(start).collect();
+    let replicas = BTreeMap::from_iter(started.iter().map(|(reader, ..)| (reader.replica.log, &reader.replica)));
+    let confirm = |replica: &Arc<ReplicaHandle>| {
+        let replica = Arc::clone(replica);
+        async move {
+            replica.end_once_known(replica.ask_for_end().ok()?, confirmed_by).await.ok()?;
+            replica.leader_progress(confirmed_by).await.ok().map(|_| replica.log)
+        }
+    };
+    let confirmations = Vec::from_iter(replicas.into_values().map(confirm));
+    let confirmed = BTreeSet::from_iter(futures_util::future::join_all(confirmations).await.into_iter().flatten());
     let mut led = Vec::new();
     for (reader, place, passed) in started {
-        if reader.replica.leader_progress(deadline).await.is_ok() {
+        if confirmed.contains(&reader.replica.log) {
             led.push((reader, place, passed.await));
         }
     }

@@ -1,8 +1,9 @@
-//! [`LinkWatch`]: what this node knows about its links to its peers. The streams report to it, and
-//! so do the probes of `cluster::links`.
+//! [`LinkWatch`]: what this node knows about its links to its peers, and what those tell of theirs.
+//! The streams report to it, and so do `cluster::links` and `cluster::connectivity`.
 
 use crate::shard::outbox::Priority;
-use dlog_core::{MonotonicTime, NodeId};
+use dlog_core::{LogIndex, MonotonicTime, NodeId};
+use dlog_replication::connectivity::PeerState;
 use dlog_replication::links::{Links, avoids};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -21,6 +22,10 @@ struct State {
     peers: BTreeMap<NodeId, Peer>,
     /// The peers at whose addresses no process has listened since they were last up.
     ended: BTreeSet<NodeId>,
+    /// The nodes that others have reached for a while, and this one hasn't.
+    cut: BTreeSet<NodeId>,
+    /// Whether this node's catalogue has stayed behind a peer's.
+    is_behind: bool,
 }
 
 #[derive(Debug)]
@@ -30,6 +35,8 @@ struct Peer {
     bulk_failed: Option<Instant>,
     /// How many of its own links it suspects.
     suspect_links: usize,
+    /// `None` until it has told it, which version 0.7 never does.
+    state: Option<PeerState>,
 }
 
 impl LinkWatch {
@@ -37,7 +44,9 @@ impl LinkWatch {
         if priority == Priority::Consensus {
             let mut state = self.state();
             state.ended.remove(&node);
-            state.peers.insert(node, Peer { up_since: Instant::now(), bulk_failed: None, suspect_links: 0 });
+            state
+                .peers
+                .insert(node, Peer { up_since: Instant::now(), bulk_failed: None, suspect_links: 0, state: None });
         }
     }
 
@@ -82,6 +91,46 @@ impl LinkWatch {
 
     pub fn note_suspect_links(&self, node: NodeId, count: usize) {
         self.state().peers.entry(node).and_modify(|peer| peer.suspect_links = count);
+    }
+
+    pub fn note_state(&self, node: NodeId, told: PeerState) {
+        self.state().peers.entry(node).and_modify(|peer| peer.state = Some(told));
+    }
+
+    pub fn connected(&self) -> BTreeSet<NodeId> {
+        self.state().peers.keys().copied().collect()
+    }
+
+    pub fn peer_states(&self) -> BTreeMap<NodeId, PeerState> {
+        self.state().peers.iter().filter_map(|(node, peer)| Some((*node, peer.state.clone()?))).collect()
+    }
+
+    /// The last command that the catalogue of a connected peer has.
+    pub fn newest_catalogue(&self) -> LogIndex {
+        self.state().peers.values().filter_map(|peer| Some(peer.state.as_ref()?.catalogue)).max().unwrap_or_default()
+    }
+
+    pub fn is_peer_behind(&self, node: NodeId) -> bool {
+        self.state().peers.get(&node).and_then(|peer| peer.state.as_ref()).is_some_and(|state| state.is_behind)
+    }
+
+    pub fn is_behind(&self) -> bool {
+        self.state().is_behind
+    }
+
+    /// Returns the earlier value.
+    pub fn set_behind(&self, is_behind: bool) -> bool {
+        std::mem::replace(&mut self.state().is_behind, is_behind)
+    }
+
+    /// The nodes that run, but whose links to this one are cut.
+    pub fn cut(&self) -> BTreeSet<NodeId> {
+        self.state().cut.clone()
+    }
+
+    /// Returns the earlier value.
+    pub fn set_cut(&self, cut: BTreeSet<NodeId>) -> BTreeSet<NodeId> {
+        std::mem::replace(&mut self.state().cut, cut)
     }
 
     pub fn links(&self) -> Links {

@@ -17,7 +17,7 @@ use crate::shard::synced::Reported;
 use crate::shard::{convert, heartbeats};
 use dlog_core::{NodeId, limits};
 use dlog_protocol::peer_stream::{BEAT_INTERVAL, MessageReader, MessageWriter, ReadHalf, WriteHalf};
-use dlog_protocol::v1::{Hello, PeerBundle, PeerNotice, StreamPriority};
+use dlog_protocol::v1::{Hello, PeerBundle, StateNotice, StreamPriority};
 use dlog_replication::Catalogue;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -208,14 +208,17 @@ impl Outgoing {
     /// Receives the peer's notices until the stream ends, and returns why it ended.
     async fn receive_notices(&self, notices: &mut MessageReader<ReadHalf>) -> String {
         loop {
-            match notices.next::<PeerNotice>().await {
-                Ok(Some(PeerNotice { error: Some(error), .. })) => {
+            match notices.next::<StateNotice>().await {
+                Ok(Some(StateNotice { error: Some(error), .. })) => {
                     if let Some(times) = self.grouped_log.warns(&error.message) {
                         let node = self.names.of_node(self.node);
                         tracing::warn!(node, error = error.message, times, "a node rejected a message from this one");
                     }
                 }
-                Ok(Some(PeerNotice { addresses, .. })) => {
+                Ok(Some(StateNotice { addresses, state, .. })) => {
+                    if let Some(state) = state {
+                        self.links.note_state(self.node, super::state::from_message(state));
+                    }
                     for known in addresses {
                         self.book.hint(NodeId(known.node_id), &known.peer_address);
                     }

@@ -20,8 +20,8 @@ use dlog_protocol::v1::transactions_client::TransactionsClient;
 use dlog_protocol::v1::{
     AccessReportRequest, AccessReportResponse, AgesRequest, AgesResponse, CheckTransactionRequest,
     CheckTransactionResponse, DigestsRequest, DigestsResponse, EchoRequest, EchoResponse, ForwardRequest, LogEnds,
-    LogPlace, NodeReportRequest, NodeReportResponse, ProbeTierRequest, ProbeTierResponse, TierReportRequest,
-    TierReportResponse, UnreadRequest, UnreadResponse, WriteMarkerRequest,
+    LogPlace, NodeReportRequest, NodeReportResponse, ProbeTierRequest, ProbeTierResponse, RelayReportRequest,
+    TierReportRequest, TierReportResponse, UnreadRequest, UnreadResponse, WriteMarkerRequest,
 };
 use dlog_replication::CommandOutcome;
 use dlog_storage::ClusterId;
@@ -347,6 +347,21 @@ impl PeerPool {
             return Err(ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Connection, text));
         }
         Ok(report)
+    }
+
+    /// As [`PeerPool::report`], but lets `relay` ask.
+    ///
+    /// # Errors
+    /// As [`PeerPool::report`], for either node.
+    pub async fn report_through(
+        &self,
+        (relay, node): (NodeId, NodeId),
+        mut request: NodeReportRequest,
+        timeout: Duration,
+    ) -> Result<NodeReportResponse, ErrorDetail> {
+        request.cluster_id = self.cluster.0.to_vec().into();
+        let request = RelayReportRequest { node_id: node.0, request: Some(request) };
+        answered(relay, timeout, self.channel(relay).map(services::relay_peer_client)?.report(request)).await
     }
 }
 

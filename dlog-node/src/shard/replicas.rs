@@ -70,6 +70,8 @@ pub struct ReplicaHandle {
     pub(crate) indexed: LazyLock<watch::Sender<Option<Coverage>>>,
     /// When the last shared read index was asked for, and its answer. Locked while the next is under way.
     shared_end: tokio::sync::Mutex<Option<(tokio::time::Instant, Offset)>>,
+    /// See [`ReplicaHandle::time_in_term`].
+    first_in_term: Mutex<Option<(dlog_core::Term, tokio::time::Instant)>>,
     pub(crate) tiering: Tiering,
     progress: watch::Receiver<ReplicaProgress>,
 }
@@ -108,6 +110,7 @@ impl ReplicaHandle {
             ages,
             indexed,
             shared_end,
+            first_in_term: Mutex::default(),
             tiering,
             progress,
         }

@@ -163,12 +163,14 @@ impl NodeContext {
         self.replicas.names.of_log(log)
     }
 
-    /// Whether another node has a stream of messages open to this one. Just after a start, a peer
-    /// that wasn't heard yet isn't known to be down.
+    /// Whether another node has a stream of messages open to this one, or only their link is cut. Just
+    /// after a start, a peer that wasn't heard yet isn't known to be down.
     pub fn may_be_up(&self, node: NodeId) -> bool {
         let is_expected =
             || self.running_since.elapsed() < FIRST_MOMENTS || self.peers.book().connection(node).is_some();
-        self.presence.has(node) || (self.presence.absent_for(node).is_none() && is_expected())
+        self.presence.has(node)
+            || (self.presence.absent_for(node).is_none() && is_expected())
+            || self.links.cut().contains(&node)
     }
 
     /// The catalogue as of now.

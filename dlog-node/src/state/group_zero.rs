@@ -83,7 +83,18 @@ impl GroupZero {
         match handle.progress().leader.map(dlog_core::ReplicaId::node) {
             None => Err(no_leader("this node knows no leader of the metadata group")),
             Some(leader) if leader == self.node => self.execute_here(command).await,
-            Some(leader) => self.peers.forward(leader, command, left).await,
+            Some(leader) => {
+                // Over a cut link no answer comes, and the next leader takes the command just as well.
+                let mut progress = handle.watch();
+                let replaced = progress.wait_for(|now| now.leader.is_some_and(|other| other.node() != leader));
+                tokio::select! {
+                    answer = self.peers.forward(leader, command, left) => answer,
+                    true = async { replaced.await.is_ok() } => {
+                        let text = "the metadata group has got another leader";
+                        Err(ErrorDetail::unknown(ErrorCode::NotLeader, Stage::Service, text))
+                    }
+                }
+            }
         }
     }
 

@@ -1,6 +1,7 @@
 //! The coordinators of consumer groups and transactions on this node.
 
 pub mod coordinator;
+mod deleted_topics;
 pub(crate) mod lists;
 mod offset_expiry;
 pub mod states;
@@ -192,6 +193,12 @@ impl NodeContext {
     /// does. The request can be repeated in both cases. The inner result is the coordinator's
     /// answer.
     pub async fn ask_group(&self, group: &str, request: Request) -> Result<Result<Answer, GroupError>, ErrorDetail> {
-        self.groups.ask_number(self, coordinator_of(group), request).await
+        let (before, mut topics) = (self.catalogue(), deleted_topics::stored_by(&request));
+        let answer = self.groups.ask_number(self, coordinator_of(group), request).await?;
+        if let Ok(answer) = &answer {
+            topics.extend(deleted_topics::read_by(answer));
+            deleted_topics::check(self, &before, &topics).await?;
+        }
+        Ok(answer)
     }
 }

@@ -1,4 +1,5 @@
-//! Producer ids: taken from the catalogue a block at a time, handed out from memory.
+//! Producer ids: taken from the catalogue a block at a time, handed out from memory. A second block
+//! is kept in reserve.
 //!
 //! The rest of a block is lost when the process ends, or when a larger run is requested. The
 //! catalogue gives each id only once, so a start begins with a new block.
@@ -7,17 +8,26 @@ use dlog_core::ProducerId;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::limits::PRODUCER_ID_BLOCK;
 use std::future::Future;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, watch};
+use tokio::time::Instant;
 
 /// The ids that this node may still give.
 ///
 /// Invariant: no other node, and no other start of this one, has any of them.
 #[derive(Debug, Default)]
 pub struct ProducerIds {
-    left: Mutex<Block>,
+    left: Mutex<Left>,
+    reserve: watch::Sender<Option<Block>>,
 }
 
 #[derive(Debug, Default)]
+struct Left {
+    block: Block,
+    /// When the last request for a block failed, and why.
+    failure: Option<(Instant, ErrorDetail)>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
 struct Block {
     next: i64,
     count: u32,
@@ -26,14 +36,25 @@ struct Block {
 impl ProducerIds {
     /// Gives up the rest of a block from before level 6, whose ids other clusters have too.
     pub async fn drop_counted(&self) {
-        let mut left = self.left.lock().await;
+        let left = &mut self.left.lock().await.block;
         if ProducerId(left.next).is_counted() {
             left.count = 0;
         }
+        self.reserve.send_if_modified(|reserve| reserve.take_if(|it| ProducerId(it.next).is_counted()).is_some());
+    }
+
+    /// Waits until there is no block in reserve.
+    pub async fn lacks_reserve(&self) {
+        // The sender lives as long as `self`.
+        let _ = self.reserve.subscribe().wait_for(Option::is_none).await;
+    }
+
+    pub fn set_reserve(&self, (first, count): (ProducerId, u32)) {
+        self.reserve.send_replace(Some(Block { next: first.0, count }));
     }
 
     /// Returns `count` consecutive unique ids. `take_block` asks the catalogue; it is called only
-    /// if there aren't enough left, by one caller at a time.
+    /// if there aren't enough left and no reserve, by one caller at a time. Callers that wait share its failure.
     ///
     /// # Errors
     /// `invalid_argument` for a count of 0 or more than [`PRODUCER_ID_BLOCK`]; those of
@@ -46,10 +67,18 @@ impl ProducerIds {
             let text = format!("{count} producer ids were requested; the allowed range is 1 to {PRODUCER_ID_BLOCK}");
             return Err(ErrorDetail::rejected(ErrorCode::InvalidArgument, Stage::Service, text));
         }
-        let mut left = self.left.lock().await;
+        let (asked, mut left) = (Instant::now(), self.left.lock().await);
+        let Left { block: left, failure } = &mut *left;
         if left.count < count {
-            let (first, count) = take_block().await?;
-            *left = Block { next: first.0, count };
+            *left = match (self.reserve.send_replace(None), &*failure) {
+                (Some(reserve), _) => reserve,
+                (None, Some((at, error))) if *at > asked => return Err(error.clone()),
+                (None, _) => {
+                    let taken = take_block().await;
+                    let (first, count) = taken.inspect_err(|error| *failure = Some((Instant::now(), error.clone())))?;
+                    Block { next: first.0, count }
+                }
+            };
         }
         if left.count < count {
             let text = format!("the catalogue gave {} producer ids instead of {PRODUCER_ID_BLOCK}", left.count);
@@ -125,6 +154,16 @@ mod tests {
         })
         .await;
         done
+    }
+
+    #[tokio::test]
+    async fn the_reserve_serves_while_the_catalogue_refuses() {
+        let (catalogue, node) = (Catalogue::default(), ProducerIds::default());
+        let refuse = || async { Err(ErrorDetail::rejected(ErrorCode::Timeout, Stage::Service, "no")) };
+        node.set_reserve(catalogue.block().await.expect("given"));
+        assert_eq!(node.take(PRODUCER_ID_BLOCK, refuse).await, Ok((ProducerId(0), PRODUCER_ID_BLOCK)));
+        node.lacks_reserve().await;
+        assert_eq!(node.take(1, refuse).await.expect_err("used up").code, ErrorCode::Timeout);
     }
 
     #[tokio::test]

@@ -149,11 +149,17 @@ impl Ids {
     }
 
     fn first_producer(&self, cluster: Option<[u8; 16]>) -> ProducerId {
+        cluster.filter(|_| self.next_producer.is_counted()).map_or(self.next_producer, Ids::first_random_producer)
+    }
+
+    fn first_random_producer(cluster: [u8; 16]) -> ProducerId {
         let Range { start, end } = ProducerId::RANDOM;
-        match cluster.filter(|_| self.next_producer.is_counted()) {
-            Some(cluster) => ProducerId(start + (u128::from_be_bytes(cluster) % (end - start) as u128) as i64),
-            None => self.next_producer,
-        }
+        ProducerId(start + (u128::from_be_bytes(cluster) % (end - start) as u128) as i64)
+    }
+
+    /// Whether this cluster, and no other one, has given the id.
+    pub(crate) fn has_given(&self, producer: ProducerId, cluster: [u8; 16]) -> bool {
+        (Ids::first_random_producer(cluster).0..self.next_producer.0).contains(&producer.0)
     }
 
     /// Passes the ids that lost nodes may have given.

@@ -67,6 +67,16 @@ impl Catalogue {
             && self.topic(partition.topic).is_some_and(|topic| !self.is_copy(topic))
     }
 
+    /// Whether a log has got every batch that was ever acknowledged to this producer under its name. That
+    /// isn't known after a topic's deletion or a recovery, for a copy, or for another cluster's producer.
+    pub fn has_had_all_batches(&self, log: LogId, producer: dlog_core::ProducerId) -> bool {
+        let Some(partition) = self.partition_of_log(log) else { return false };
+        partition.first_term == Term::ZERO
+            && self.first_term().0 < SKIPPED_TERMS
+            && self.topic(partition.topic).is_some_and(|topic| !self.is_copy(topic))
+            && self.cluster.is_some_and(|cluster| self.ids.has_given(producer, cluster))
+    }
+
     /// How many nodes the cluster has had. One that is left alone has not chosen a single copy by mistake.
     pub fn nodes_ever(&self) -> usize {
         self.nodes.count_ever()

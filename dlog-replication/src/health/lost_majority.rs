@@ -70,7 +70,7 @@ impl<'a> LostMajority<'a> {
         }
         let down = Vec::from_iter(self.down.iter().map(|node| self.catalogue.node_name(*node))).join(", ");
         let detail = format!("without {down}, there is no majority for {}", self.logs().join(", nor for "));
-        let mut next = format!("start {down} again");
+        let mut next = format!("start {down} again, or repair the network");
         // A node that doesn't vote has the catalogue too.
         let mut answering = self.reports.keys().filter(|node| self.answers(**node));
         if let Some(survivor) = self.survivors.first().or_else(|| answering.next()) {

@@ -1,4 +1,4 @@
-//! The services `Peer` and `RecoveryPeer`, which other nodes call.
+//! The services `Peer`, `RecoveryPeer` and `RelayPeer`, which other nodes call.
 
 use dlog_core::error::ErrorDetail;
 use dlog_net::incoming::ConnectionInfo;
@@ -8,6 +8,7 @@ use dlog_protocol::status::to_status;
 use dlog_protocol::v1;
 use dlog_protocol::v1::peer_server::Peer;
 use dlog_protocol::v1::recovery_peer_server::RecoveryPeer;
+use dlog_protocol::v1::relay_peer_server::RelayPeer;
 use tonic::{Request, Response, Status};
 
 #[derive(Clone)]
@@ -101,5 +102,15 @@ impl Peer for PeerService {
 impl RecoveryPeer for PeerService {
     async fn probe(&self, request: Request<v1::NodeHistory>) -> Result<Response<v1::NodeHistory>, Status> {
         respond(self.0.probe_history(request.get_ref()))
+    }
+}
+
+#[tonic::async_trait]
+impl RelayPeer for PeerService {
+    async fn report(
+        &self,
+        request: Request<v1::RelayReportRequest>,
+    ) -> Result<Response<v1::NodeReportResponse>, Status> {
+        respond(self.0.relay_report(request.into_inner()).await)
     }
 }

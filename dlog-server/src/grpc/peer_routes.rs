@@ -15,7 +15,7 @@ use dlog_protocol::services;
 use dlog_protocol::v1::peer_server::PeerServer;
 use dlog_protocol::v1::{
     dead_jobs_server, groups_server, jobs_server, letter_peer_server, members_server, queue_peer_server, queues_server,
-    recovery_peer_server, transactions_server,
+    recovery_peer_server, relay_peer_server, transactions_server,
 };
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -64,6 +64,9 @@ impl PeerRoutes {
             }
             recovery_peer_server::SERVICE_NAME => {
                 return services::recovery_peer_server(PeerService(self.api.clone())).call(request);
+            }
+            relay_peer_server::SERVICE_NAME => {
+                return services::relay_peer_server(PeerService(self.api.clone())).call(request);
             }
             _ => return self.peer.call(request),
         };

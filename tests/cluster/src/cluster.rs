@@ -65,7 +65,7 @@ impl Cluster {
     pub fn form_closed(dir: &Path, mut options: Vec<NodeOptions>) -> Cluster {
         let certs = dir.join("certs");
         // The nodes get their real addresses by flags.
-        let list = Vec::from_iter((1..).zip(&options).map(|(at, node)| format!("{}=127.0.0.1:{at}0", node.name)));
+        let list = Vec::from_iter((1..).zip(&options).map(|(at, node)| format!("{}={}:{at}0", node.name, node.host)));
         Verb::new("", ["cert", "new", "--initial-cluster", &list.join(",")]).args([&certs]).ok();
         for node in &mut options {
             node.flags.extend(["--certs".to_string(), certs.join(&node.name).display().to_string()]);

@@ -43,7 +43,11 @@ pub fn enter(test: &str) -> bool {
     }
     let own = env::current_exe().unwrap_or_else(|e| panic!("can't tell where this test runs from: {e}"));
     let mut again = Command::new("unshare");
-    again.args(["--net", "--mount", "--"]).arg(own).args(["--exact", test, "--nocapture"]).env(INSIDE, "1");
+    again
+        .args(["--net", "--mount", "--"])
+        .arg(own)
+        .args(["--exact", test, "--nocapture", "--include-ignored"])
+        .env(INSIDE, "1");
     let ran = again.output().unwrap_or_else(|e| panic!("can't run {again:?}: {e}"));
     let said = format!("{}{}", String::from_utf8_lossy(&ran.stdout), String::from_utf8_lossy(&ran.stderr));
     assert!(ran.status.success() && said.contains("1 passed"), "{test} failed in its network:\n{said}");

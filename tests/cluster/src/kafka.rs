@@ -36,6 +36,15 @@ impl Kafka {
         kafka
     }
 
+    /// As [`Kafka::with_login`], for a node that may be down or refuse the login.
+    pub fn try_at(address: &str, login: Option<&Login>) -> Option<Kafka> {
+        let mut kafka = Kafka { socket: Socket::over(std::net::TcpStream::connect(address).ok()?, login) };
+        if let Some((user, token)) = login.and_then(|login| login.user().zip(login.token())) {
+            kafka.log_in("PLAIN", user, token.reveal()).ok()?;
+        }
+        Some(kafka)
+    }
+
     /// Logs in with a password, a token or a JWT. Returns the login's lifetime, or the refusal.
     pub fn log_in(&mut self, mechanism: &str, user: &str, secret: &str) -> Result<i64, String> {
         let last = match Mechanism::named(mechanism) {
@@ -85,7 +94,8 @@ impl Kafka {
         Ok(R::Response::decode(&mut bytes, version).expect("a valid answer"))
     }
 
-    fn try_ask<R: Request>(&mut self, version: i16, request: &R) -> Result<R::Response, String> {
+    /// As [`Kafka::ask`], but gives [`CLOSED`] if the connection ends.
+    pub fn try_ask<R: Request>(&mut self, version: i16, request: &R) -> Result<R::Response, String> {
         self.socket
             .write_all(&encode(version, request))
             .and_then(|()| self.try_receive::<R>(version))

@@ -25,6 +25,11 @@ impl Socket {
     #[track_caller]
     pub fn connect(address: &str, login: Option<&Login>) -> Socket {
         let stream = TcpStream::connect(address).unwrap_or_else(|error| panic!("can't connect to {address}: {error}"));
+        Socket::over(stream, login)
+    }
+
+    /// As [`Socket::connect`], over a connection that exists.
+    pub fn over(stream: TcpStream, login: Option<&Login>) -> Socket {
         stream.set_read_timeout(Some(READ_TIMEOUT)).expect("a timeout above zero");
         stream.set_nodelay(true).expect("a TCP socket");
         let Some(login) = login else { return Socket::Plain(stream) };

@@ -17,6 +17,7 @@ mod damage;
 mod dashboards;
 mod death_of_all;
 mod defaults;
+mod deposed_leader;
 mod dev;
 mod disk_stuck;
 mod encryption;

@@ -4,6 +4,7 @@
 mod addresses;
 mod bench_memory;
 mod compaction;
+mod cut_links;
 mod cuts;
 mod disk_full;
 mod few_handles;

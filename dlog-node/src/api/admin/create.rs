@@ -8,12 +8,14 @@ use crate::base::clock::wall_clock;
 use crate::cluster::report;
 use crate::state::context::NodeContext;
 use crate::state::view::ClusterView;
+use dlog_core::ReplicaId;
 use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_core::inherited;
 use dlog_core::{LogId, TopicId, TopicName};
 use dlog_protocol::v1::{CreateTopicRequest, CreateTopicResponse, Placement};
 use dlog_replication::catalogue::{PartitionInfo, TopicInfo};
 use dlog_replication::command::{CreateTopic, NodeSet};
+use dlog_replication::connectivity::Connectivity;
 use dlog_replication::level::{LEVEL_OF_INHERITANCE, LEVEL_OF_RANDOM_TOPICS};
 use dlog_replication::settings::REMOTE_STORAGE;
 use dlog_replication::{Catalogue, CommandBody, CommandOutcome, TopicSettings};
@@ -123,7 +125,10 @@ pub(super) async fn avoid_silent_nodes(context: &Arc<NodeContext>, commands: &mu
     }
     let answers = report::gather(context, &report::of_logs(vec![LogId::GROUP_ZERO.0])).await;
     let room = answers.iter().filter_map(|(node, report)| Some((*node, report.as_ref()?.room_replicas?))).collect();
-    let silent = Vec::from_iter(answers.into_iter().filter(|(_, report)| report.is_none()).map(|(node, _)| node.0));
+    // A node that is behind would not learn of its new replicas.
+    let connectivity = context.connectivity();
+    let avoided = answers.into_iter().filter(|(node, report)| report.is_none() || connectivity.is_behind(*node));
+    let silent = Vec::from_iter(avoided.map(|(node, _)| node.0));
     for (_, body) in commands.iter_mut().flatten() {
         match body {
             CommandBody::CreateTopic(create) => create.avoid.clone_from(&silent),
@@ -162,7 +167,9 @@ pub(super) async fn wait_for_leaders(context: &Arc<NodeContext>, mut topics: Vec
     loop {
         let catalogue = context.catalogue();
         let view = view_of(context, &catalogue, topics.iter().copied()).await;
-        topics.retain(|topic| !catalogue.partitions_of(*topic).all(|partition| is_settled(partition, &view)));
+        let connectivity = context.connectivity();
+        let is_settled = |partition| is_settled(partition, &view, &connectivity);
+        topics.retain(|topic| !catalogue.partitions_of(*topic).all(is_settled));
         if topics.is_empty() || Instant::now() >= deadline {
             return;
         }
@@ -170,10 +177,12 @@ pub(super) async fn wait_for_leaders(context: &Arc<NodeContext>, mut topics: Vec
     }
 }
 
-/// Whether a new partition has a leader, and every replica whose node answers is in sync.
-fn is_settled(partition: &PartitionInfo, view: &ClusterView) -> bool {
-    let up = partition.intended.iter().filter(|replica| view.node(replica.node()).is_some()).count();
-    view.leader(partition.log).is_some_and(|leader| leader.in_sync.len() >= up)
+/// Whether a new partition has a leader, and every replica is in sync whose node answers and can follow.
+fn is_settled(partition: &PartitionInfo, view: &ClusterView, connectivity: &Connectivity) -> bool {
+    let Some(leader) = view.leader(partition.log) else { return false };
+    let is_awaited =
+        |node| view.node(node).is_some() && connectivity.can_follow(node, ReplicaId(leader.replica).node());
+    leader.in_sync.len() >= partition.intended.iter().filter(|replica| is_awaited(replica.node())).count()
 }
 
 /// Creates missing topics on first use, with the number of partitions from this node's
@@ -268,7 +277,7 @@ mod tests {
                 let report = NodeReportResponse { replicas: vec![report], ..NodeReportResponse::default() };
                 nodes.insert(replica.node(), (number < 3 - down).then_some(report));
             }
-            is_settled(partition, &ClusterView::new(nodes, &catalogue))
+            is_settled(partition, &ClusterView::new(nodes, &catalogue), &Connectivity::default())
         };
         assert!(settled(3, 0) && settled(2, 1));
         assert!(!settled(2, 0) && !settled(0, 0));

@@ -5,7 +5,7 @@
 //! logs in which a voter lags. A healthy cluster has none, however many partitions it has.
 
 use super::metadata::Leaders;
-use crate::cluster::report::{self, REPORT_TIMEOUT};
+use crate::cluster::report;
 use crate::state::context::NodeContext;
 use dlog_core::{LogId, NodeId, ReplicaId, Term};
 use dlog_protocol::v1::{NodeReportRequest, ReplicaReport};
@@ -89,7 +89,7 @@ async fn ask(context: &NodeContext, node: NodeId) -> Option<Vec<ReplicaReport>> 
     if node == context.node_id() {
         return Some(report::local_report(context, &request).await.replicas);
     }
-    let report = context.peers.report(node, request, REPORT_TIMEOUT).await.ok()?;
+    let report = report::ask(context, node, request).await.ok()?;
     (report.node_id == node.0).then_some(report.replicas)
 }
 

@@ -26,8 +26,6 @@ use tokio::time::Instant;
 /// The greatest age of the nodes' reports from which leaders are taken. After an election, many
 /// clients ask for a leader repeatedly, and share the same reports.
 const REPORTS_AGE_MAX: Duration = Duration::from_millis(200);
-/// The longest wait for group 0 if the request needs fresh metadata.
-const FRESH_TIMEOUT: Duration = Duration::from_secs(5);
 /// For this long after a node was lost, an answer waits for its successors. Two voters campaign in
 /// that time.
 const FAILOVER_WAIT: Duration = Duration::from_millis(500);
@@ -47,20 +45,18 @@ pub struct Metadata {
     /// The last round of reports and when it was begun. The lock is held during a round, and later
     /// callers share its result.
     reports: Mutex<Option<(Instant, Arc<ClusterView>)>>,
-    /// When the last finished wait for group 0 began. The lock is held during a wait.
-    barrier: Mutex<Option<Instant>>,
     in_sync: in_sync::Answers,
 }
 
 impl Metadata {
     pub fn new(context: Arc<NodeContext>) -> Metadata {
-        Metadata { context, reports: Mutex::default(), barrier: Mutex::default(), in_sync: in_sync::Answers::default() }
+        Metadata { context, reports: Mutex::default(), in_sync: in_sync::Answers::default() }
     }
 
     /// Answers one request.
     ///
     /// # Errors
-    /// An invalid topic; with `fresh`, the errors of group 0; with `create_missing`, the rejection
+    /// An invalid topic; `unavailable` from a node that is behind; with `fresh`, the errors of group 0; with `create_missing`, the rejection
     /// of a topic.
     pub async fn answer(&self, caller: &Caller, request: MetadataRequest) -> Result<MetadataResponse, ErrorDetail> {
         let wanted: Vec<TopicRef> =
@@ -69,6 +65,10 @@ impl Metadata {
             if let TopicRef::Name(name) = topic {
                 caller.may(Permission::topic(Operation::Describe, name.as_str()))?;
             }
+        }
+        // The nodes alone are always told, since a client may need them to find another one.
+        if request.all_topics || !wanted.is_empty() {
+            self.context.until_current().await?;
         }
         if request.fresh {
             self.catch_up(Instant::now()).await?;
@@ -170,19 +170,13 @@ impl Metadata {
     }
 
     /// Waits until this node's catalogue has every command that was acked before `asked`. Callers
-    /// that wait at the same time share one command.
+    /// that wait at the same time share one read, and its failure.
     ///
     /// # Errors
     /// Those of group 0.
     pub async fn catch_up(&self, asked: Instant) -> Result<(), ErrorDetail> {
-        let mut last = self.barrier.lock().await;
-        if last.is_some_and(|begun| begun >= asked) {
-            return Ok(());
-        }
-        let begun = Instant::now();
-        admin::barrier(&self.context, FRESH_TIMEOUT).await?;
-        *last = Some(begun);
-        Ok(())
+        self.context.check_reaches_metadata()?;
+        self.context.replicas.current_catalogue(asked).await.map(drop)
     }
 
     /// As [`Metadata::catch_up`], but waits as long as the change that follows would.
@@ -190,11 +184,12 @@ impl Metadata {
     /// # Errors
     /// `timeout`.
     pub async fn catch_up_for_change(&self, asked: Instant) -> Result<(), ErrorDetail> {
-        let mut caught_up = self.context.replicas.current_catalogue(asked).await;
+        let mut caught_up = self.catch_up(asked).await;
         while caught_up.is_err() && asked.elapsed() < admin::COMMAND_TIMEOUT {
-            caught_up = self.context.replicas.current_catalogue(Instant::now()).await;
+            self.context.check_reaches_metadata()?;
+            caught_up = self.catch_up(Instant::now()).await;
         }
-        caught_up.map(drop)
+        caught_up
     }
 
     /// Whether the cluster has this level. A node that is behind catches up before it says no.

@@ -43,7 +43,7 @@ pub async fn node_of(context: &Arc<NodeContext>, metadata: &Metadata, coordinato
         if let Some((node, _)) = metadata.leaders(&catalogue, &topic).await.of(log) {
             return Ok(node);
         }
-        if Instant::now() >= deadline {
+        if Instant::now() >= deadline || context.is_cut_off() {
             let text =
                 "the group has no coordinator at the moment; `dlog cluster health` shows which nodes are missing";
             return Err(ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Service, text));
@@ -56,10 +56,11 @@ pub async fn node_of(context: &Arc<NodeContext>, metadata: &Metadata, coordinato
 ///
 /// A new coordinator may know less than the one before, above all just after its start. It would
 /// miss the committed offsets of new topics, or take a deleted topic for its successor. So it
-/// catches up once in each term, and again if `is_enough` misses something.
+/// catches up once in each term, and again if `is_enough` misses something. It also waits for the
+/// changes that its peers have told of.
 ///
 /// # Errors
-/// As [`NodeContext::ask_group`], and `no_leader` if group 0 doesn't answer.
+/// As [`NodeContext::ask_group`], and `no_leader` if group 0 doesn't answer or this node is behind.
 pub async fn catalogue_for(
     context: &NodeContext,
     metadata: &Metadata,
@@ -68,6 +69,9 @@ pub async fn catalogue_for(
 ) -> Result<Arc<Catalogue>, ErrorDetail> {
     let log = log_of(coordinator_of(group));
     let caught_up = || context.groups.caught_up.lock().expect("no holder panics");
+    let no_leader = |error: ErrorDetail| ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Service, error.message);
+    context.leading_replica(log)?;
+    context.until_current().await.map_err(no_leader)?;
     let mut is_enough = is_enough(&context.catalogue());
     // The term can change during the wait.
     loop {
@@ -75,8 +79,7 @@ pub async fn catalogue_for(
         if is_enough && caught_up().get(&log) == Some(&term) {
             return Ok(context.catalogue());
         }
-        let done = metadata.catch_up(Instant::now()).await;
-        done.map_err(|error| ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Service, error.message))?;
+        metadata.catch_up(Instant::now()).await.map_err(no_leader)?;
         caught_up().insert(log, term);
         is_enough = true;
     }

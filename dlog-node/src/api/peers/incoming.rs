@@ -3,9 +3,8 @@
 
 use super::Formed;
 use crate::auth::Transport;
-use crate::peer::address_book::AddressBook;
 use crate::peer::hello::{Admitted, HelloRefusal};
-use crate::peer::{arrivals, copies, removed};
+use crate::peer::{arrivals, copies, removed, state};
 use crate::shard::heartbeats::{self, Heartbeat};
 use crate::shard::inbox::{FromPeers, Inbox};
 use crate::shard::{convert, shard_of};
@@ -17,6 +16,7 @@ use dlog_protocol::peer_stream::{self, BEAT_INTERVAL, Halves};
 use dlog_protocol::status::to_message;
 use dlog_protocol::v1::{self, PeerBundle, PeerNotice};
 use dlog_protocol::wire::Wire;
+use dlog_replication::connectivity::PeerState;
 use std::net::IpAddr;
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -143,15 +143,18 @@ async fn carry(formed: &Formed, peer: Admitted, first: PeerBundle, (mut bundles,
         }
     };
     let speak = async {
-        let mut told = None;
+        let mut told = (hello.priority() == v1::StreamPriority::Consensus).then(Told::default);
+        let mut catalogue = formed.context.catalogue.clone();
         loop {
-            let notice = match timeout(BEAT_INTERVAL, refused.recv()).await {
-                Ok(Some(refusal)) => refusal,
-                _ if hello.priority() == v1::StreamPriority::Consensus => news(formed.context.peers.book(), &mut told),
-                _ => PeerNotice::default(),
-            };
-            if notices.send(&notice).await.is_err() {
+            let news = told.as_mut().map(|told| told.news(&formed.context)).unwrap_or_default();
+            if notices.send(&news).await.is_err() {
                 break;
+            }
+            tokio::select! {
+                Some(refusal) = refused.recv() => if notices.send(&refusal).await.is_err() { break },
+                // A peer that misses the change must know of it before its clients do.
+                Ok(()) = catalogue.changed(), if told.is_some() => {}
+                () = tokio::time::sleep(BEAT_INTERVAL) => {}
             }
         }
     };
@@ -163,15 +166,29 @@ async fn carry(formed: &Formed, peer: Admitted, first: PeerBundle, (mut bundles,
     }
 }
 
-/// A notice with the addresses of the connected nodes, if the book has changed since the generation
-/// that was `told`; otherwise an empty one.
-fn news(book: &AddressBook, told: &mut Option<u64>) -> PeerNotice {
-    let generation = book.generation();
-    if told.replace(generation) == Some(generation) {
-        return PeerNotice::default();
+/// What a stream has told its peer.
+#[derive(Default)]
+struct Told {
+    /// The generation of the address book.
+    addresses: Option<u64>,
+    state: Option<PeerState>,
+}
+
+impl Told {
+    /// A notice with the addresses of the connected nodes and this node's state, as far as they have changed.
+    fn news(&mut self, context: &NodeContext) -> v1::StateNotice {
+        let (book, mut notice) = (context.peers.book(), v1::StateNotice::default());
+        let generation = book.generation();
+        if self.addresses.replace(generation) != Some(generation) {
+            let known = |(node, peer_address): (NodeId, String)| v1::NodeAddress { node_id: node.0, peer_address };
+            notice.addresses = book.connections().into_iter().map(known).collect();
+        }
+        let own = context.own_state();
+        if self.state.as_ref() != Some(&own) {
+            notice.state = Some(state::to_message(self.state.insert(own)));
+        }
+        notice
     }
-    let known = |(node, peer_address): (NodeId, String)| v1::NodeAddress { node_id: node.0, peer_address };
-    PeerNotice { addresses: book.connections().into_iter().map(known).collect(), ..PeerNotice::default() }
 }
 
 /// Passes a bundle's messages to their shards. Returns `false` if this node is shutting down.

@@ -12,7 +12,7 @@ use dlog_groups::queue::exchange::{Exchange, Exchanged, Lock, Offer, Settlement,
 use dlog_groups::request::Partition;
 use dlog_memory::Reservation;
 use dlog_protocol::Isolation;
-use futures_util::future::select_all;
+use futures_util::future::{join_all, select_all};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -28,6 +28,8 @@ const ASK_EVERY: Duration = Duration::from_millis(100);
 const SEARCH_FOR: Duration = Duration::from_secs(3);
 /// How long a take waits for acknowledged records that can't be read yet. Other nodes may have jobs.
 const READABLE_WITHIN: Duration = Duration::from_millis(100);
+/// How long a take that has found no job waits until a majority confirms the end of a log.
+const CONFIRMED_WITHIN: Duration = Duration::from_secs(2);
 
 /// A partition that this node leads.
 #[derive(Clone)]
@@ -83,17 +85,11 @@ impl Source {
         }
     }
 
-    /// Whether its offer may lack acknowledged records. That happens if the leader is new, or if
-    /// its followers have synced the records before it.
-    fn is_behind(&self) -> bool {
-        let progress = self.replica.progress();
-        progress.is_end_unknown || progress.durable_bound < progress.high_watermark
-    }
-
-    /// Waits until it can offer all records that are acknowledged now.
-    async fn catch_up(&self, deadline: Instant) -> Result<(), ErrorDetail> {
-        let end = self.replica.leader_progress(deadline).await?.high_watermark;
-        self.replica.readable(end, deadline).await
+    /// Waits until it can offer all records that are acknowledged now, and returns their end. It may lack
+    /// some if it is a new or a deposed leader, or if its followers have synced them first.
+    async fn catch_up(&self) -> Result<u64, ErrorDetail> {
+        let end = self.replica.end_once_known(self.replica.ask_for_end()?, Instant::now() + CONFIRMED_WITHIN).await?;
+        self.replica.readable(end, Instant::now() + READABLE_WITHIN).await.map(|()| end.0)
     }
 
     fn unreadable(&self, error: ErrorDetail) -> ErrorDetail {
@@ -181,17 +177,21 @@ impl QueueApi {
     /// Searches all records that were acknowledged before the call. If it finds no job and could
     /// not read them all, the result has an error.
     async fn search_acknowledged(&self, take: &Take) -> Result<Taken, ErrorDetail> {
-        let behind = Vec::from_iter(take.sources.iter().filter(|source| source.is_behind()));
+        let offered = Vec::from_iter(take.sources.iter().map(Source::offer));
         let taken = self.search(take, take.settlements.clone()).await?;
-        if behind.is_empty() || take.count == 0 || !taken.jobs.is_empty() || taken.error.is_some() {
+        if take.count == 0 || !taken.jobs.is_empty() || taken.error.is_some() {
             return Ok(taken);
         }
-        let deadline = Instant::now() + READABLE_WITHIN;
-        let mut failure = None;
-        for source in behind {
-            if let Err(error) = source.catch_up(deadline).await {
-                failure = Some(source.unreadable(error));
+        let ends = join_all(take.sources.iter().map(Source::catch_up)).await;
+        let (mut failure, mut has_grown) = (None, false);
+        for ((source, offer), end) in take.sources.iter().zip(offered).zip(ends) {
+            match end {
+                Ok(end) => has_grown |= end > offer.span.end,
+                Err(error) => failure = Some(source.unreadable(error)),
             }
+        }
+        if !has_grown && failure.is_none() {
+            return Ok(taken);
         }
         Ok(match self.search(take, Vec::new()).await {
             Ok(later) => taken.followed_by(Taken { error: later.error.or(failure), ..later }),

@@ -124,7 +124,7 @@ impl Indexer {
 
     fn marks(&self) -> LogMarks {
         let (replica, compacted) = (&self.reader.replica, self.reader.replica.compacted());
-        let log_start = replica.log_start().max(replica.progress().log_start);
+        let log_start = replica.committed_log_start();
         LogMarks { log_start, compacted_to: compacted.to, tombstones_below: compacted.tombstones_below }
     }
 }

@@ -36,7 +36,7 @@ impl PartitionReader {
                 ErrorDetail::rejected(error.code, damage.stage, text)
             })?;
         }
-        let log_start = self.replica.log_start().max(self.replica.progress().log_start);
+        let log_start = self.replica.committed_log_start();
         if offset < log_start { Ok(Found::Nothing(log_start)) } else { found }
     }
 

@@ -113,6 +113,34 @@ impl ReplicaHandle {
         }
     }
 
+    /// As [`Self::end_once_known`], if this replica still leads in `term`. A deposed one gets the end
+    /// from its successor, but knows neither that one's epoch nor its log start.
+    ///
+    /// # Errors
+    /// As [`Self::read_index`].
+    pub async fn end_as_leader(&self, asked: EndAsked, term: Term, deadline: Instant) -> Result<Offset, ErrorDetail> {
+        let end = self.end_once_known(asked, deadline).await?;
+        self.check_leads_in(term).map(|()| end)
+    }
+
+    pub(crate) fn check_leads_in(&self, term: Term) -> Result<(), ErrorDetail> {
+        let progress = self.progress();
+        if progress.term == term { Ok(()) } else { Err(not_leader(self.replica.node(), &progress)) }
+    }
+
+    /// The log start with all committed moves that are applied here. The segments follow a write later.
+    pub fn committed_log_start(&self) -> Offset {
+        self.log_start().max(self.progress().log_start)
+    }
+
+    /// The time since this was first called with `term`.
+    pub(crate) fn time_in_term(&self, term: Term) -> Duration {
+        let mut first = self.first_in_term.lock().expect("no holder panics");
+        let (_, since) = first.filter(|(known, _)| *known == term).unwrap_or_else(|| (term, Instant::now()));
+        *first = Some((term, since));
+        since.elapsed()
+    }
+
     /// As [`Self::read_index`], but calls that wait together share one round of heartbeats.
     pub(crate) async fn shared_read_index(&self, deadline: Instant) -> Result<Offset, ErrorDetail> {
         let began = Instant::now();

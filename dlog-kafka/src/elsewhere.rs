@@ -1,0 +1,121 @@
+//! Sends clients away from a node that is cut off, or whose catalogue stays behind.
+//!
+//! Clients ask for metadata on a connection that they have, for as long as it answers. Each needs
+//! something else to leave (`docs/developers/decisions/0052-cut-links.md`): a list of brokers
+//! without this one, another node as the leader, or the end of the connection.
+
+use super::Broker;
+use super::metadata::broker_id;
+use super::request::Fault;
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::metadata_response::MetadataResponsePartition;
+use kafka_protocol::messages::{ApiKey, BrokerId, MetadataResponse};
+
+/// A connection gets this many answers that point elsewhere. With three replicas, they name both others.
+const ANSWERS_MAX: usize = 2;
+
+/// Why this node can't tell a client where the partitions are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Trouble {
+    CutOff,
+    Behind,
+}
+
+/// A [`Trouble`], and which of the other replicas to name as leaders.
+#[derive(Clone, Copy, Debug)]
+pub struct Referral {
+    pub trouble: Trouble,
+    turn: usize,
+}
+
+/// The referrals that one connection has got in a row.
+#[derive(Debug, Default)]
+pub struct Referrals {
+    count: usize,
+    turn: usize,
+}
+
+impl Referrals {
+    /// Call it before a Metadata request is answered. Returns `None` if the node can answer as usual.
+    ///
+    /// # Errors
+    /// If the client has ignored the earlier referrals.
+    pub async fn next(&mut self, broker: &Broker) -> Result<Option<Referral>, Fault> {
+        let trouble = match broker.context().until_current().await {
+            Err(_) => Trouble::Behind,
+            Ok(()) if broker.context().is_cut_off() => Trouble::CutOff,
+            Ok(()) => {
+                self.count = 0;
+                return Ok(None);
+            }
+        };
+        // Some clients open a new connection for each request, so the first turn must vary too.
+        self.turn = if self.count == 0 { broker.context().clock().now().0 as usize >> 20 } else { self.turn + 1 };
+        self.count += 1;
+        if self.count > ANSWERS_MAX {
+            return Err(Fault::Later("the client must ask another node for metadata"));
+        }
+        Ok(Some(Referral { trouble, turn: self.turn }))
+    }
+}
+
+impl Referral {
+    /// Changes an answer so that the client turns to other nodes.
+    pub fn apply(self, broker: &Broker, answer: &mut MetadataResponse) {
+        let own = broker_id(broker.context().node_id());
+        let Some(other) = answer.brokers.iter().map(|node| node.node_id).find(|node| *node != own) else { return };
+        let mut leads = false;
+        for partition in answer.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
+            leads |= partition.leader_id == own;
+            self.guess_leader(partition);
+        }
+        if answer.controller_id == own {
+            answer.controller_id = other;
+        }
+        answer.brokers.retain(|node| leads || node.node_id != own);
+    }
+
+    /// A wrong node refuses the client's request. The epoch stays unknown, because Java would ignore the
+    /// true leader after a higher one, and librdkafka after the same.
+    fn guess_leader(self, partition: &mut MetadataResponsePartition) {
+        let candidates = &partition.offline_replicas;
+        if partition.leader_id == BrokerId(-1) && !candidates.is_empty() {
+            (partition.leader_id, partition.error_code) = (candidates[self.turn % candidates.len()], 0);
+            partition.offline_replicas.clear();
+        }
+    }
+}
+
+/// Lets a request that any node answers from its catalogue wait until that is current.
+///
+/// # Errors
+/// If the node is behind. Few of these requests have an error on which clients ask another node.
+pub async fn check_current(broker: &Broker, key: ApiKey) -> Result<(), Fault> {
+    let reads_catalogue = matches!(
+        key,
+        ApiKey::FindCoordinator
+            | ApiKey::DescribeCluster
+            | ApiKey::DescribeConfigs
+            | ApiKey::DescribeTopicPartitions
+            | ApiKey::DescribeAcls
+            | ApiKey::DescribeClientQuotas
+            | ApiKey::DescribeUserScramCredentials
+            | ApiKey::ListPartitionReassignments
+    );
+    if reads_catalogue && broker.context().until_current().await.is_err() {
+        return Err(Fault::Later("the node's cluster metadata is out of date"));
+    }
+    Ok(())
+}
+
+/// Call it with the error of a request that clients repeat on the same connection.
+///
+/// # Errors
+/// If this node is cut off, and so would never do better.
+pub fn check_repeatable(broker: &Broker, error: i16) -> Result<(), Fault> {
+    let passing = [ResponseError::CoordinatorNotAvailable.code(), ResponseError::CoordinatorLoadInProgress.code()];
+    if passing.contains(&error) && broker.context().is_cut_off() {
+        return Err(Fault::Later("the node is cut off from the others"));
+    }
+    Ok(())
+}
