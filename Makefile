@@ -22,6 +22,7 @@ DLOG_FUZZ_SEED ?= 1
 DLOG_FUZZ_SECONDS ?= 600
 GATE ?=
 MINUTES ?= 30
+PAUSES ?=
 
 # In their long form (10,000 logins, 2,000 partitions) these tests are too much for unoptimised nodes on two cores.
 OPTIMISED_TESTS = slow::login_storm slow::idle
@@ -149,6 +150,11 @@ long-life: build ## live a year in ten minutes, and measure what the past costs 
 
 lifecycle: build sql ## check random operations against a model (MINUTES=30)
 	DLOG_LIFECYCLE_SECONDS=$$(($(MINUTES) * 60)) $(CARGO) test --workspace --locked --test cluster lifecycle::fresh_seeds -- --ignored --nocapture
+
+faults: build ## check Kafka's clients under cut links, pauses and kills (MINUTES=30, or PAUSES=dlog or kafka; needs root, Go and Node.js)
+	@scripts/setup.sh --faults
+	@scripts/test/rust-tests.sh build
+	@scripts/test/faults.sh $(if $(PAUSES),--pauses $(PAUSES),$(MINUTES))
 
 histories: build ## check that tables are linearizable under faults (MINUTES=30; needs root and Go)
 	@scripts/setup.sh --faults

@@ -72,6 +72,7 @@ waiting() {
 
 other_clients() {
     step_of clients "other clients" scripts/test/interop.sh
+    step_of slow faults scripts/test/faults.sh --sample
 }
 
 sql_and_console() {

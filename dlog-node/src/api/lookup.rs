@@ -115,6 +115,22 @@ pub fn node<'a>(catalogue: &'a Catalogue, name: &str) -> Result<&'a NodeInfo, Er
     })
 }
 
+/// Call it before a topic is described from this node's catalogue.
+///
+/// # Errors
+/// `unavailable` if the node is behind, or lacks the topic and can't learn of it. The client then asks another.
+pub(super) async fn check_can_know(
+    context: &super::NodeContext,
+    caller: &Caller,
+    wanted: &TopicRef,
+) -> Result<(), ErrorDetail> {
+    context.until_current().await?;
+    match topic_for(caller, Operation::Describe, &context.catalogue(), wanted) {
+        Err(error) if error.code == ErrorCode::UnknownTopic => context.check_reaches_metadata(),
+        _ => Ok(()),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

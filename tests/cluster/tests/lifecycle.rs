@@ -16,6 +16,7 @@ mod backup;
 mod compaction;
 mod defaults;
 mod encryption;
+mod faults;
 mod filters;
 mod full;
 mod groups;

@@ -14,10 +14,13 @@ import (
 // franz-go. With idempotence it has five requests in flight.
 type franz struct{ settings }
 
-func (f franz) connect(options ...kgo.Opt) *kgo.Client {
-	options = append(options, f.login()...)
+func (f franz) options(options ...kgo.Opt) []kgo.Opt {
 	// By default it looks for a new leader only every five seconds.
-	return must(kgo.NewClient(append(options, kgo.SeedBrokers(f.servers()...), kgo.MetadataMinAge(time.Second))...))
+	return append(append(options, f.login()...), kgo.SeedBrokers(f.servers()...), kgo.MetadataMinAge(time.Second))
+}
+
+func (f franz) connect(options ...kgo.Opt) *kgo.Client {
+	return must(kgo.NewClient(f.options(options...)...))
 }
 
 func (f franz) write(topic string, records iter.Seq[record], failed func(error)) {

@@ -4,6 +4,7 @@
 //	client LIBRARY read TOPIC START COUNT NAME=VALUE…
 //	client LIBRARY member TOPIC GROUP NAME=VALUE…
 //	client franz-go worker TOPIC QUEUE NAME=VALUE…
+//	client franz-go faults TOPIC CLIENT PARTITIONS NAME=VALUE…
 //
 // A member prints the partition and offset of each record, commits, and leaves when standard input ends.
 package main
@@ -101,8 +102,10 @@ func main() {
 		client.member(until, topic, words[0], func(partition int, offset int64) { fmt.Println(partition, offset) })
 	case "worker":
 		franz{given}.work(topic, words[0])
+	case "faults":
+		franz{given}.faults(topic, words[0], number(words[1]))
 	default:
-		log.Fatalf("unknown command %q: use write, read, member or worker", verb)
+		log.Fatalf("unknown command %q: use write, read, member, worker or faults", verb)
 	}
 }
 

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"iter"
 	"log"
 	"sync"
@@ -73,7 +74,12 @@ func (s saramaClient) read(topic string, offset int64) iter.Seq[record] {
 		for {
 			select {
 			case err := <-partition.Errors():
-				check(err)
+				// It goes on by itself after a failed connection, and once there is a leader again.
+				var refusal sarama.KError
+				if errors.As(err, &refusal) && refusal != sarama.ErrLeaderNotAvailable {
+					log.Panic(err)
+				}
+				log.Print(err)
 			case found := <-partition.Messages():
 				next := record{offset: found.Offset, key: found.Key, value: found.Value}
 				for _, pair := range found.Headers {

@@ -29,6 +29,7 @@ pub async fn describe(
     selector: Option<TopicSelector>,
 ) -> Result<DescribeTopicResponse, ErrorDetail> {
     let wanted = TopicRef::try_from(selector)?;
+    lookup::check_can_know(context, caller, &wanted).await?;
     let catalogue = context.catalogue();
     let topic = lookup::topic_for(caller, Operation::Describe, &catalogue, &wanted)?;
     let view = snapshots::at_topic(context, topic.topic).await.view;
@@ -74,6 +75,7 @@ pub async fn list_partitions(
     let wanted = request.topic.take().map(|selector| TopicRef::try_from(Some(selector))).transpose()?;
     let snapshot = match &wanted {
         Some(wanted) if request.max_age_ms == 0 => {
+            lookup::check_can_know(context, caller, wanted).await?;
             let topic = lookup::topic_for(caller, Operation::Describe, &context.catalogue(), wanted)?.topic;
             Arc::new(snapshots::at_topic(context, topic).await)
         }

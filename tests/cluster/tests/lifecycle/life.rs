@@ -45,6 +45,8 @@ pub struct Life {
     pub random: Random,
     /// The name of the present action.
     pub doing: &'static str,
+    /// The target of `make` that repeats this life.
+    pub target: &'static str,
     seed: u64,
     steps: Vec<String>,
     /// How many records were made.
@@ -54,9 +56,13 @@ pub struct Life {
 impl Life {
     /// The nodes run `released` if there is one.
     pub fn begin(dir: &Path, seed: u64, released: Option<&Path>) -> Life {
-        let is_closed = seed.is_multiple_of(2);
-        let (cluster, store) = start_cluster(&dir.join("first"), NODES, is_closed, released);
-        let login = is_closed.then(|| dir.join("app.login"));
+        let (cluster, store) = start_cluster(&dir.join("first"), NODES, seed.is_multiple_of(2), released);
+        Life::of(dir, seed, cluster, store)
+    }
+
+    /// The life of a cluster that has just been formed.
+    pub fn of(dir: &Path, seed: u64, cluster: Cluster, store: Folder) -> Life {
+        let login = cluster.login.is_some().then(|| dir.join("app.login"));
         if let Some(login) = &login {
             let rights = ["--admin", "*", "--group", "*", "--save"];
             cluster.dlog(["user", "create", USER]).args(rights).args([login]).ok();
@@ -78,6 +84,7 @@ impl Life {
             seen: BTreeMap::new(),
             random: Random::of_seed(seed),
             doing: "begin",
+            target: "lifecycle",
             seed,
             steps: Vec::new(),
             records: 0,
@@ -243,7 +250,10 @@ impl Drop for Life {
             // First the nodes' logs, so that the steps stand last.
             drop((self.cluster.take(), self.backup.second.take()));
             eprintln!("--- the steps ---\n{}", self.steps.join("\n"));
-            eprintln!("--- `{}` failed. Again: DLOG_TEST_SEED={} make lifecycle MINUTES=0", self.doing, self.seed);
+            eprintln!(
+                "--- `{}` failed. Again: DLOG_TEST_SEED={} make {} MINUTES=0",
+                self.doing, self.seed, self.target
+            );
         }
     }
 }

@@ -1,0 +1,110 @@
+//! Lives in which faults last while operations and other people's clients go on, in the manner of Jepsen.
+//! `scripts/test/faults.sh` brings the clients, and runs these tests.
+//!
+//! | variable | means |
+//! |---|---|
+//! | `DLOG_TEST_SEED` | even seeds run a closed cluster, and multiples of 3 have five nodes |
+//! | `DLOG_FAULT_CLIENTS` | a line for each client: its name, and then its command |
+//! | `DLOG_FAULT_ROUNDS` | how many faults a life has |
+//! | `DLOG_FAULT_PATIENT` | if it is set, a client may stand still as long as any test waits |
+
+mod changes;
+mod clients;
+mod fault;
+mod history;
+mod offsets;
+mod pauses;
+mod program;
+mod worker;
+
+use super::life::Life;
+use super::readers;
+use crate::tier::Folder;
+use clients::Clients;
+use dlog_cluster_tests::{Cluster, Hosts, Random, Turn, hosts, wait};
+use fault::{Fault, Kind};
+use history::History;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+/// While each log has a connected majority, no client stands still for longer.
+const PROGRESS_WITHIN: Duration = Duration::from_secs(20);
+/// A paused node keeps its connections, so a client first waits for its own timeout. librdkafka's is the longest.
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(62);
+/// Nodes have reacted to a fault after this time. It ends once every client has got on after that.
+const REACTION_TIME: Duration = Duration::from_secs(8);
+
+fn start_cluster(dir: &Path, hosts: &Hosts, nodes: usize, is_closed: bool) -> Cluster {
+    let mut options = Vec::from_iter((0..nodes).map(|host| hosts.node_options(dir, host)));
+    for (host, node) in options.iter_mut().enumerate() {
+        node.flags.retain(|flag| !is_closed || flag != "--insecure");
+        node.flags.push(format!("--shards={}", 1 + host % 3));
+    }
+    if is_closed { Cluster::form_closed(dir, options) } else { Cluster::form(options) }
+}
+
+fn bound_under(kind: Kind) -> Duration {
+    let bound = if std::env::var_os("DLOG_FAULT_PATIENT").is_some() { wait::LONG } else { PROGRESS_WITHIN };
+    if kind == Kind::Pause { bound + CLIENT_TIMEOUT } else { bound }
+}
+
+/// Waits until every client has got on after `time`.
+fn await_progress(history: &History, clients: &mut Clients, time: Instant, bound: Duration) {
+    while !history.has_progressed_after(time) {
+        clients.assert_running();
+        history.assert_well(bound);
+        std::thread::sleep(Duration::from_millis(100));
+    }
+    history.assert_well(bound);
+}
+
+fn round(life: &mut Life, hosts: &Hosts, (history, clients): (&History, &mut Clients), kind: Kind) {
+    let mut changes = changes::Changes::prepare(life);
+    let (fault, bound) = (Fault::draw(life, kind), bound_under(kind));
+    history.begin_round();
+    history.note(format!("{fault} begins"));
+    life.note(format!("({fault} begins)"));
+    let began = Instant::now();
+    fault.begin(hosts, life.nodes());
+    changes.run(life, &fault, history, bound);
+    await_progress(history, clients, began + REACTION_TIME, bound);
+    fault.end(hosts, life.nodes());
+    history.note(format!("{fault} has ended"));
+    life.note(format!("({fault} has ended)"));
+    life.cluster().wait_healthy();
+    await_progress(history, clients, Instant::now(), bound);
+    eprintln!("faults: {fault} for {:.0?}; the longest pause was {}", began.elapsed(), history.longest_pause());
+    changes.check(life);
+    readers::each_replica(life);
+}
+
+#[test]
+#[ignore = "make faults runs it"]
+fn of_one_seed() {
+    if !hosts::enter("lifecycle::faults::of_one_seed") {
+        return;
+    }
+    let mut turn = Turn::take("faults");
+    turn.keep_if_failed();
+    let (seed, dir) = (Random::seed("faults"), turn.dir());
+    let nodes = if seed.is_multiple_of(3) { 5 } else { 3 };
+    let hosts = Hosts::new(dir, nodes);
+    let cluster = start_cluster(dir, &hosts, nodes.into(), seed.is_multiple_of(2));
+    let mut life = Life::of(dir, seed, cluster, Folder::new(dir));
+    (life.doing, life.target) = ("faults", "faults");
+    let history = History::new();
+    let mut clients = Clients::start(&mut life, &history);
+    let background = [offsets::watch(&life, &history, &clients.groups()), worker::work(&life, &history)];
+    await_progress(&history, &mut clients, Instant::now(), wait::LONG);
+
+    // Each kind comes once before any comes again.
+    let rounds = std::env::var("DLOG_FAULT_ROUNDS").map_or(Kind::ALL.len(), |it| it.parse().expect("a number"));
+    for kind in Kind::ALL.into_iter().cycle().skip((seed % Kind::ALL.len() as u64) as usize).take(rounds) {
+        round(&mut life, &hosts, (&history, &mut clients), kind);
+    }
+    history.stop();
+    background.into_iter().flatten().for_each(|thread| thread.join().expect("it finds nothing wrong"));
+    clients.finish(&life, &history);
+    history.assert_no_violation();
+    life.end();
+}

@@ -1,0 +1,129 @@
+//! [`History`]: what all threads of a life have seen. A failure prints its last events.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+const EVENTS_KEPT: usize = 25;
+/// Progress is an event only after a pause of this length.
+const NOTABLE_PAUSE: Duration = Duration::from_secs(3);
+
+/// An offset that never goes back.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Mark {
+    Start(&'static str, i32),
+    End(&'static str, i32),
+    /// That of a group in a partition of the clients' topic.
+    Committed(String, i32),
+}
+
+#[derive(Clone)]
+pub struct History(Arc<Mutex<State>>);
+
+struct State {
+    began: Instant,
+    events: VecDeque<String>,
+    /// When each activity of a client last got on.
+    progress: BTreeMap<String, Instant>,
+    /// The longest pause of this round, and whose it was.
+    longest: (Duration, String),
+    floors: BTreeMap<Mark, i64>,
+    violations: Vec<String>,
+    is_stopped: bool,
+}
+
+impl History {
+    pub fn new() -> History {
+        let (events, progress, longest, floors, violations, is_stopped) = Default::default();
+        let state = State { began: Instant::now(), events, progress, longest, floors, violations, is_stopped };
+        History(Arc::new(Mutex::new(state)))
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn note(&self, event: String) {
+        let mut state = self.state();
+        let event = format!("{:7.1?} {event}", state.began.elapsed());
+        state.events.push_back(event);
+        if state.events.len() > EVENTS_KEPT {
+            state.events.pop_front();
+        }
+    }
+
+    /// Notes a breach of safety. The main thread fails at its next check.
+    pub fn violation(&self, what: String) {
+        self.note(format!("WRONG: {what}"));
+        self.state().violations.push(what);
+    }
+
+    /// An activity has got on. The first call begins to watch it.
+    pub fn progress(&self, activity: &str) {
+        let before = self.state().progress.insert(activity.to_owned(), Instant::now());
+        let pause = before.map(|before| before.elapsed()).unwrap_or_default();
+        if pause > self.state().longest.0 {
+            self.state().longest = (pause, activity.to_owned());
+        }
+        if pause >= NOTABLE_PAUSE {
+            self.note(format!("{activity} goes on after {pause:.1?}"));
+        }
+    }
+
+    pub fn begin_round(&self) {
+        self.state().longest = Default::default();
+    }
+
+    pub fn longest_pause(&self) -> String {
+        let (pause, activity) = self.state().longest.clone();
+        format!("{pause:.1?} ({activity})")
+    }
+
+    pub fn has_progressed_after(&self, time: Instant) -> bool {
+        self.state().progress.values().all(|last| *last > time)
+    }
+
+    pub fn floor(&self, mark: &Mark) -> i64 {
+        self.state().floors.get(mark).copied().unwrap_or(-1)
+    }
+
+    /// No request that begins from now on may get a lower offset.
+    pub fn raise(&self, mark: Mark, offset: i64) {
+        self.state().floors.entry(mark).and_modify(|floor| *floor = offset.max(*floor)).or_insert(offset);
+    }
+
+    /// Lets the background threads end.
+    pub fn stop(&self) {
+        self.state().is_stopped = true;
+    }
+
+    pub fn is_stopped(&self) -> bool {
+        self.state().is_stopped
+    }
+
+    #[track_caller]
+    pub fn assert_no_violation(&self) {
+        let first = self.state().violations.first().cloned();
+        if let Some(violation) = first {
+            self.fail(&violation);
+        }
+    }
+
+    /// Nothing is wrong, and nobody has stood still for longer than `bound` in this round.
+    #[track_caller]
+    pub fn assert_well(&self, bound: Duration) {
+        self.assert_no_violation();
+        let mut pauses = Vec::from_iter(self.state().progress.iter().map(|(it, last)| (last.elapsed(), it.clone())));
+        pauses.push(self.state().longest.clone());
+        pauses.retain(|(pause, _)| *pause > bound);
+        if !pauses.is_empty() {
+            self.fail(&format!("these stood still for too long: {pauses:.1?}"));
+        }
+    }
+
+    #[track_caller]
+    pub fn fail(&self, what: &str) -> ! {
+        let events = Vec::from_iter(self.state().events.iter().cloned()).join("\n");
+        panic!("{what}\n--- the last events ---\n{events}");
+    }
+}
