@@ -151,7 +151,7 @@ long-life: build ## live a year in ten minutes, and measure what the past costs 
 lifecycle: build sql ## check random operations against a model (MINUTES=30)
 	DLOG_LIFECYCLE_SECONDS=$$(($(MINUTES) * 60)) $(CARGO) test --workspace --locked --test cluster lifecycle::fresh_seeds -- --ignored --nocapture
 
-faults: build ## check Kafka's clients under cut links, pauses and kills (MINUTES=30, or PAUSES=dlog or kafka; needs root, Go and Node.js)
+faults: build ## check Kafka's clients under cut links, pauses and kills (MINUTES=30, or PAUSES=dlog or kafka; needs root and Go)
 	@scripts/setup.sh --faults
 	@scripts/test/rust-tests.sh build
 	@scripts/test/faults.sh $(if $(PAUSES),--pauses $(PAUSES),$(MINUTES))

@@ -48,6 +48,33 @@ groups:
           summary: "Large messages from {{ $labels.instance }} don't reach {{ $value }} of its peers"
           runbook: docs/operating/runbook-nodes.md#a-link-loses-large-messages
 
+      - alert: DlogLinkDown
+        expr: dlog_links_down > 0
+        for: 1m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "{{ $labels.instance }} doesn't reach {{ $value }} peers that others reach"
+          runbook: docs/operating/runbook-nodes.md#a-link-is-down
+
+      - alert: DlogMetadataBehind
+        expr: dlog_metadata_behind > 0
+        for: 1m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "The cluster metadata of {{ $labels.instance }} is out of date"
+          runbook: docs/operating/runbook-nodes.md#a-link-is-down
+
+      - alert: DlogDeletionsWait
+        expr: dlog_deletions_wait > 0
+        for: 10m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "{{ $labels.instance }} deletes nothing, so its disk fills"
+          runbook: docs/operating/runbook-nodes.md#deletions-wait
+
       - alert: DlogUnderReplicated
         expr: dlog_partitions_under_replicated > 0
         for: 10m

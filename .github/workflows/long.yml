@@ -42,6 +42,8 @@ jobs:
           - target: fuzz
             with: DLOG_FUZZ_SEED=${{ github.run_id }}
           - target: lifecycle
+          - target: faults
+            conda: go
           - target: mutants
           # This includes the slow tests, and those of `make chaos`.
           - target: full

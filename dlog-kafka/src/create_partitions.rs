@@ -1,6 +1,7 @@
 //! CreatePartitions: adds partitions to existing topics.
 
 use super::errors::KafkaError;
+use super::request::Fault;
 use super::topic_list::{each_once, node_set, refused};
 use super::{Broker, metadata};
 use dlog_core::TopicName;
@@ -15,8 +16,8 @@ use kafka_protocol::messages::create_partitions_response::CreatePartitionsTopicR
 use kafka_protocol::messages::{ApiKey, CreatePartitionsRequest, CreatePartitionsResponse};
 
 /// Extends all topics at once. If one fails, the others still get their partitions.
-pub async fn answer(broker: &Broker, request: CreatePartitionsRequest) -> CreatePartitionsResponse {
-    metadata::catch_up_if_missing(broker, request.topics.iter().map(|topic| topic.name.as_str())).await;
+pub async fn answer(broker: &Broker, request: CreatePartitionsRequest) -> Result<CreatePartitionsResponse, Fault> {
+    metadata::catch_up_if_missing(broker, request.topics.iter().map(|topic| topic.name.as_str())).await?;
     let add = |wanted| add_to_all(broker.context(), &broker.caller, wanted, request.validate_only);
     let results = each_once(request.topics, |topic| topic.name.clone(), |topic| translate(broker, topic), add).await;
     let result = |(topic, done): (CreatePartitionsTopic, Result<_, KafkaError>)| {
@@ -24,7 +25,7 @@ pub async fn answer(broker: &Broker, request: CreatePartitionsRequest) -> Create
         let (error, text) = broker.code_and_text(ApiKey::CreatePartitions, done);
         CreatePartitionsTopicResult::default().with_name(topic.name).with_error_code(error).with_error_message(text)
     };
-    CreatePartitionsResponse::default().with_results(results.into_iter().map(result).collect())
+    Ok(CreatePartitionsResponse::default().with_results(results.into_iter().map(result).collect()))
 }
 
 fn translate(broker: &Broker, topic: &CreatePartitionsTopic) -> Result<NewPartitions, KafkaError> {

@@ -2,6 +2,7 @@
 //! Tools read all settings, change some, and write all back.
 
 use super::configs::{self, Config, Source};
+use super::request::Fault;
 use super::{Broker, errors, group_configs, metadata};
 use dlog_core::PartitionIndex;
 use dlog_core::recovery_gaps::CONFIG_PREFIX;
@@ -18,9 +19,13 @@ use std::collections::BTreeSet;
 /// From this version on, the answer has the type and the documentation of each setting.
 const KINDS_SINCE: i16 = 3;
 
-pub async fn answer(broker: &Broker, request: DescribeConfigsRequest, version: i16) -> DescribeConfigsResponse {
+pub async fn answer(
+    broker: &Broker,
+    request: DescribeConfigsRequest,
+    version: i16,
+) -> Result<DescribeConfigsResponse, Fault> {
     let topics = request.resources.iter().filter(|resource| resource.resource_type == configs::TOPIC);
-    metadata::catch_up_if_missing(broker, topics.map(|resource| resource.resource_name.as_str())).await;
+    metadata::catch_up_if_missing(broker, topics.map(|resource| resource.resource_name.as_str())).await?;
     let mut results = Vec::with_capacity(request.resources.len());
     for resource in request.resources {
         let described = describe(broker, &resource).await;
@@ -47,7 +52,7 @@ pub async fn answer(broker: &Broker, request: DescribeConfigsRequest, version: i
             }
         });
     }
-    DescribeConfigsResponse::default().with_results(results)
+    Ok(DescribeConfigsResponse::default().with_results(results))
 }
 
 async fn describe(

@@ -1,6 +1,7 @@
 //! DescribeTopicPartitions: lists topics and their partitions in pages. The client asks for the
 //! next page by the place where the last one ended.
 
+use super::request::Fault;
 use super::{Broker, authorized, metadata};
 use dlog_node::auth::{Operation, Permission};
 use dlog_replication::Catalogue;
@@ -26,7 +27,10 @@ struct Part<'a> {
     count: usize,
 }
 
-pub async fn answer(broker: &Broker, request: DescribeTopicPartitionsRequest) -> DescribeTopicPartitionsResponse {
+pub async fn answer(
+    broker: &Broker,
+    request: DescribeTopicPartitionsRequest,
+) -> Result<DescribeTopicPartitionsResponse, Fault> {
     let context = broker.context();
     let refused = |topic: &str, error: ResponseError| {
         broker.count_error(ApiKey::DescribeTopicPartitions, error.code());
@@ -34,9 +38,9 @@ pub async fn answer(broker: &Broker, request: DescribeTopicPartitionsRequest) ->
     };
     if !has_valid_cursor(&request) {
         let topics = request.topics.iter().map(|topic| refused(&topic.name, ResponseError::InvalidRequest));
-        return DescribeTopicPartitionsResponse::default().with_topics(topics.collect());
+        return Ok(DescribeTopicPartitionsResponse::default().with_topics(topics.collect()));
     }
-    metadata::catch_up_if_missing(broker, request.topics.iter().map(|topic| topic.name.as_str())).await;
+    metadata::catch_up_if_missing(broker, request.topics.iter().map(|topic| topic.name.as_str())).await?;
     let catalogue = context.catalogue();
     let mut names: BTreeSet<&str> = request.topics.iter().map(|topic| topic.name.as_str()).collect();
     if names.is_empty() {
@@ -64,7 +68,7 @@ pub async fn answer(broker: &Broker, request: DescribeTopicPartitionsRequest) ->
     let next = next.map(|(topic, partition)| {
         Cursor::default().with_topic_name(name(topic)).with_partition_index(partition as i32)
     });
-    DescribeTopicPartitionsResponse::default().with_topics(topics.collect()).with_next_cursor(next)
+    Ok(DescribeTopicPartitionsResponse::default().with_topics(topics.collect()).with_next_cursor(next))
 }
 
 /// A cursor must point into the topics that the request asks for.

@@ -4,6 +4,7 @@
 use super::Broker;
 use super::errors::KafkaError;
 use super::metadata::{catch_up_if_missing, find_partition};
+use super::request::Fault;
 use dlog_node::api::cluster::in_sync::PartitionState;
 use dlog_node::auth::Permission;
 use dlog_replication::Catalogue;
@@ -67,7 +68,11 @@ impl Election {
     }
 }
 
-pub async fn answer(broker: &Broker, request: ElectLeadersRequest, version: i16) -> ElectLeadersResponse {
+pub async fn answer(
+    broker: &Broker,
+    request: ElectLeadersRequest,
+    version: i16,
+) -> Result<ElectLeadersResponse, Fault> {
     let allowed = broker.may(Permission::OPERATOR).and_then(|()| match request.election_type {
         PREFERRED | UNCLEAN => Ok(()),
         other => Err((ResponseError::InvalidRequest.code(), format!("there is no election type {other}"))),
@@ -80,11 +85,11 @@ pub async fn answer(broker: &Broker, request: ElectLeadersRequest, version: i16)
             ReplicaElectionResult::default().with_topic(asked.topic).with_partition_result(results)
         });
         let answer = ElectLeadersResponse::default().with_replica_election_results(topics.collect());
-        return answer.with_error_code(if version >= ERROR_SINCE { error } else { 0 });
+        return Ok(answer.with_error_code(if version >= ERROR_SINCE { error } else { 0 }));
     }
     let is_for_all = request.topic_partitions.is_none();
     let topics = request.topic_partitions.unwrap_or_else(|| all_partitions(&broker.context().catalogue()));
-    catch_up_if_missing(broker, topics.iter().map(|asked| asked.topic.as_str())).await;
+    catch_up_if_missing(broker, topics.iter().map(|asked| asked.topic.as_str())).await?;
     let timeout = Duration::from_millis(request.timeout_ms.clamp(0, TIMEOUT_MS_MAX).unsigned_abs().into());
     let mut elections = await_elections(broker, &topics, request.election_type, timeout).await.into_iter();
     let topic = |asked: TopicPartitions| {
@@ -97,7 +102,7 @@ pub async fn answer(broker: &Broker, request: ElectLeadersRequest, version: i16)
         });
         ReplicaElectionResult::default().with_topic(asked.topic).with_partition_result(results.collect())
     };
-    ElectLeadersResponse::default().with_replica_election_results(topics.into_iter().map(topic).collect())
+    Ok(ElectLeadersResponse::default().with_replica_election_results(topics.into_iter().map(topic).collect()))
 }
 
 fn all_partitions(catalogue: &Catalogue) -> Vec<TopicPartitions> {

@@ -3,6 +3,7 @@
 
 use super::elsewhere::{Referral, Trouble};
 use super::errors::{self, KafkaError};
+use super::request::Fault;
 use super::{Broker, authorized, topic_ids};
 use dlog_core::error::ErrorCode;
 use dlog_core::{LogId, NodeId, PartitionIndex, TopicName};
@@ -169,11 +170,16 @@ async fn find_missing(
 }
 
 /// Updates the catalogue if it lacks one of these topics. Another node may just have created it.
-pub async fn catch_up_if_missing<'a>(broker: &Broker, mut names: impl Iterator<Item = &'a str>) {
+///
+/// # Errors
+/// If group 0 doesn't answer. The client then asks another node, and doesn't take the topic for unknown.
+pub async fn catch_up_if_missing<'a>(broker: &Broker, mut names: impl Iterator<Item = &'a str>) -> Result<(), Fault> {
     let catalogue = broker.context().catalogue();
-    if names.any(|name| catalogue.topic_by_name(name).is_none() && name.parse::<TopicName>().is_ok()) {
-        catch_up(broker).await;
+    let lacks_one = names.any(|name| catalogue.topic_by_name(name).is_none() && name.parse::<TopicName>().is_ok());
+    if lacks_one && !catch_up(broker).await {
+        return Err(Fault::Later("the node can't tell whether a topic exists"));
     }
+    Ok(())
 }
 
 /// Updates the catalogue, unless that was done a moment ago. Returns `false` if group 0 doesn't answer.

@@ -149,6 +149,9 @@ families! {
     LEADERLESS = Gauge "dlog_replicas_without_leader", "Replicas on this node that know of no leader.";
     WRITES_STALLED = Gauge "dlog_partitions_stalled", "Partitions led here in which a write has waited for 3 s or more.";
     LINKS_BLOCKED = Gauge "dlog_links_blocked", "Peers that small messages reach, but large ones don't.";
+    LINKS_DOWN = Gauge "dlog_links_down", "Peers that other nodes reach, but this one doesn't.";
+    METADATA_BEHIND = Gauge "dlog_metadata_behind", "1 if the node's cluster metadata stays behind that of its peers.";
+    DELETIONS_WAIT = Gauge "dlog_deletions_wait", "1 if the node deletes nothing, because the metadata group doesn't answer.";
     UNDER_REPLICATED = Gauge "dlog_partitions_under_replicated", "Partitions led here of which some replica is not in sync.";
     UNLISTED = Gauge "dlog_partitions_unlisted", "Replicas on this node that have no per-partition series, because of the limit on series.";
 

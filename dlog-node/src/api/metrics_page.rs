@@ -249,6 +249,9 @@ fn replicas(samples: &mut Samples, context: &NodeContext) {
     samples.whole(families::LEADERLESS, leaderless);
     samples.whole(families::WRITES_STALLED, crate::cluster::health_issues::stalls::stalled_here(context).len() as u64);
     samples.whole(families::LINKS_BLOCKED, context.links.links().blocked(context.clock.now()).len() as u64);
+    samples.whole(families::LINKS_DOWN, context.links.cut().len() as u64);
+    samples.whole(families::METADATA_BEHIND, context.links.is_behind().into());
+    samples.whole(families::DELETIONS_WAIT, context.replicas.deletions_wait().into());
     samples.whole(families::UNDER_REPLICATED, under_replicated);
     let stalled = compacted_here(context).filter(|(_, status)| status.stalled.is_some());
     samples.whole(families::COMPACTION_STALLED, stalled.count() as u64);
