@@ -439,7 +439,6 @@ async fn metadata_says_where_everything_is() {
     let node = TestNode::start().await;
     let mut client = Client::of(&node).await;
     for version in versions(ApiKey::Metadata) {
-        // For an unknown topic the node asks group 0, which doesn't answer in this test.
         let names: &[&str] = if version == 12 { &["a", "gone"] } else { &["a"] };
         let topics = names.iter().map(|name| MetadataRequestTopic::default().with_name(Some(text(name).into())));
         let request = MetadataRequest::default().with_topics(Some(topics.collect()));

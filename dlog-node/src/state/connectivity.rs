@@ -33,7 +33,9 @@ impl NodeContext {
     /// Whether the others may be going on without this node. If they are known to have ended, it is a
     /// last survivor instead, and clients have nowhere else to go.
     pub fn is_cut_off(&self) -> bool {
-        self.running_since.elapsed() >= FIRST_MOMENTS
+        let knows_cluster = !self.catalogue().metadata_voters().intended.is_empty();
+        knows_cluster
+            && self.running_since.elapsed() >= FIRST_MOMENTS
             && self.connectivity().is_in_minority()
             && !self.majority_has_ended()
     }

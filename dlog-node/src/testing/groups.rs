@@ -25,11 +25,12 @@ pub struct Coordinating<N> {
     progress: watch::Sender<ReplicaProgress>,
 }
 
-/// Lets the node lead a log whose commands go to `commit`.
+/// Lets the node lead a log whose commands go to `commit`. A read index gets the result of `read`.
 fn lead(
     node: &PlayedNode,
     (log, replica): (LogId, ReplicaId),
     mut commit: impl FnMut(Bytes) -> Result<LogIndex, ErrorDetail> + Send + 'static,
+    read: impl Fn() -> Result<(), ErrorDetail> + Send + 'static,
 ) -> watch::Sender<ReplicaProgress> {
     let ((inbox, mut queue), (progress, seen)) = (Inbox::new(), watch::channel(leading(replica)));
     node.context.replicas.insert(Arc::new(ReplicaHandle::new(log, replica, inbox, seen, None)));
@@ -40,7 +41,8 @@ fn lead(
                     let _ = reply.send(commit(command).map(|index| Reply::Command { index }));
                 }
                 ShardMessage::ReadIndex { reply, .. } => {
-                    let _ = reply.send(Ok(Reply::ReadIndex { high_watermark: Offset::ZERO, index: LogIndex::ZERO }));
+                    let end = Reply::ReadIndex { high_watermark: Offset::ZERO, index: LogIndex::ZERO };
+                    let _ = reply.send(read().map(|()| end));
                 }
                 _ => {}
             }
@@ -56,24 +58,30 @@ impl<N: Deref<Target = PlayedNode>> Coordinating<N> {
         let first = node.context.catalogue();
         let newest = Arc::new(Mutex::new(Some(Catalogue::clone(&first))));
         let (shared, known) = (Arc::clone(&newest), node.catalogue.clone());
-        lead(&node, (LogId::GROUP_ZERO, ReplicaId::new(NodeId(1), 1000)), move |command| {
+        // Each command and each read brings the node's catalogue up to date.
+        let update = move |command: Option<Bytes>| {
             let mut newest = shared.lock().expect("no holder panics");
             let failed = || ErrorDetail::rejected(ErrorCode::Internal, Stage::Service, "group 0 fails");
             let newest = newest.as_mut().ok_or_else(failed)?;
-            newest.apply(newest.applied().next(), &command);
+            if let Some(command) = command {
+                newest.apply(newest.applied().next(), &command);
+            }
             known.send_replace(Arc::new(newest.clone()));
-            Ok(LogIndex::ZERO)
-        });
+            Ok(())
+        };
+        let (read, group_zero) = (update.clone(), (LogId::GROUP_ZERO, ReplicaId::new(NodeId(1), 1000)));
+        lead(&node, group_zero, move |command| update(Some(command)).map(|()| LogIndex::ZERO), move || read(None));
         let (log, replica) = (log_of(dlog_groups::coordinator_of(group)), ReplicaId::new(NodeId(1), 1001));
         let states = node.context.groups.states.clone();
         let mut machine = StatesMachine { states, inboxes: vec![Inbox::new().0], disks: Vec::new() };
         let mut index = LogIndex::ZERO;
-        let progress = lead(&node, (log, replica), move |command| {
+        let commit = move |command| {
             index = index.next();
             let frame = Frame::new(log, FrameKind::Command, Term(1), index, Offset::ZERO, 0, 0, command);
             machine.apply(replica, &[frame]).expect("there is space");
             Ok(index)
-        });
+        };
+        let progress = lead(&node, (log, replica), commit, || Ok(()));
         Coordinating { node, newest, first, progress }
     }
 

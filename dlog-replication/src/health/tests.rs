@@ -209,7 +209,7 @@ fn a_metadata_group_without_a_quorum_says_whom_it_misses() {
     reports.remove(&NodeId(3));
     let told = reason(&reports);
     assert!(told.detail.ends_with("1 of its 3 voters answer"), "{told:?}");
-    assert_eq!(told.next, "start n1, n3 again: a majority of the voters must be up");
+    assert_eq!(told.next, "start n1, n3 again, or repair the network: a majority of the voters must be up");
 }
 
 #[test]

@@ -204,6 +204,10 @@ mod slow {
             dlog(&source, "partition transfer t/0 --to n3").ok();
         }
         wait_received(&source, "n3", tier::TOPIC);
+        // A follower compacts after its leader.
+        wait::until("n3 has compacted", wait::LONG, || {
+            (values(&source, "compacted --node n3") == "3 8 9").then_some(())
+        });
         source.nodes[1].kill();
         // It fails if n3 notices first that it has no majority.
         let alone = dlog(&source, "produce t --acks leader --timeout 2s").stdin("unconfirmed\n").run();

@@ -76,6 +76,7 @@ fn round(life: &mut Life, hosts: &Hosts, (history, clients): (&History, &mut Cli
     eprintln!("faults: {fault} for {:.0?}; the longest pause was {}", began.elapsed(), history.longest_pause());
     changes.check(life);
     readers::each_replica(life);
+    history.note("all replicas agree with the model".to_owned());
 }
 
 #[test]
