@@ -47,11 +47,15 @@ pub fn watch(life: &Life, history: &History, groups: &[String]) -> Vec<JoinHandl
 
 /// `None` if the node refuses; an error if the connection has ended.
 fn ask(kafka: &mut Kafka, mark: &Mark) -> Result<Option<i64>, String> {
-    let (topic, partition, time) = match *mark {
-        Mark::Start(topic, partition) => (topic, partition, EARLIEST),
-        Mark::End(topic, partition) => (topic, partition, LATEST),
-        Mark::Committed(ref group, partition) => return committed(kafka, group, clients::TOPIC, partition),
-    };
+    match *mark {
+        Mark::Start(topic, partition) => listed(kafka, topic, partition, EARLIEST),
+        Mark::End(topic, partition) => listed(kafka, topic, partition, LATEST),
+        Mark::Committed(ref group, partition) => committed(kafka, group, clients::TOPIC, partition),
+    }
+}
+
+/// As [`ask`], by ListOffsets.
+pub fn listed(kafka: &mut Kafka, topic: &str, partition: i32, time: i64) -> Result<Option<i64>, String> {
     let one = ListOffsetsPartition::default().with_partition_index(partition).with_timestamp(time);
     let of = ListOffsetsTopic::default().with_name(text(topic).into()).with_partitions(vec![one]);
     let answer = kafka.try_ask(7, &ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(vec![of]))?;

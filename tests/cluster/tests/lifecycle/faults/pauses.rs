@@ -5,13 +5,15 @@
 //! client go on within [`CUT_OFF_PAUSE_MAX`] of a cut.
 
 use super::fault::{Fault, Kind};
+use super::offsets;
 use super::program::{self, Program};
+use crate::lifecycle::kafka::EARLIEST;
 use dlog_cluster_tests::kafka::{Kafka, text};
 use dlog_cluster_tests::process::Process;
 use dlog_cluster_tests::{Cluster, Hosts, Turn, hosts, wait};
 use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
-use kafka_protocol::messages::{BrokerId, CreateTopicsRequest, DescribeQuorumRequest};
+use kafka_protocol::messages::{BrokerId, CreateTopicsRequest, DescribeQuorumRequest, FindCoordinatorRequest};
 use rustix::process::Signal;
 use std::io::Write;
 use std::path::Path;
@@ -112,7 +114,21 @@ fn create_topics(addresses: &[String], names: &[&str]) -> (usize, usize) {
         let answer = Kafka::try_at(&addresses[controller], None)?.try_ask(5, &request).ok()?;
         answer.topics.iter().all(|topic| topic.error_code == 0).then_some(())
     });
-    ((controller + 1) % NODES, controller)
+    let node = (controller + 1) % NODES;
+    wait_until_served(addresses, node, names);
+    (node, controller)
+}
+
+/// Some clients end if their first request finds no leader, or no coordinator.
+fn wait_until_served(addresses: &[String], leader: usize, names: &[&str]) {
+    let find = FindCoordinatorRequest::default().with_key(text("first"));
+    wait::until("the leader and a coordinator answer", wait::LONG, || {
+        let mut kafka = Kafka::try_at(&addresses[leader], None)?;
+        names.iter().try_for_each(|name| offsets::listed(&mut kafka, name, 0, EARLIEST).ok()?.map(drop))?;
+        let found = kafka.try_ask(3, &find).ok().filter(|found| found.error_code == 0)?;
+        let mut coordinator = Kafka::try_at(&format!("{}:{}", found.host, found.port), None)?;
+        offsets::committed(&mut coordinator, "first", names[0], 0).ok()?
+    });
 }
 
 /// The pause of each client; `None` if it is stuck.
