@@ -88,7 +88,15 @@ func (k kafkaGo) read(topic string, offset int64) iter.Seq[record] {
 		reader := kafka.NewReader(kafka.ReaderConfig{Brokers: k.servers(), Topic: topic})
 		check(reader.SetOffset(offset))
 		for {
-			found := must(reader.FetchMessage(context.Background()))
+			found, err := reader.FetchMessage(context.Background())
+			// After three attempts to find the leader it tells the program, and goes on trying.
+			var refusal kafka.Error
+			if errors.As(err, &refusal) && !refusal.Temporary() {
+				log.Panic(err)
+			} else if err != nil {
+				log.Print(err)
+				continue
+			}
 			next := record{offset: found.Offset, key: found.Key, value: found.Value}
 			for _, pair := range found.Headers {
 				next.headers = append(next.headers, header{pair.Key, string(pair.Value)})
