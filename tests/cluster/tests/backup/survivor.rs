@@ -179,6 +179,12 @@ mod slow {
         cluster.assert_no_panic();
     }
 
+    /// A backup has what its replica serves at that moment, so the replica must have applied the compaction.
+    fn wait_compacted(cluster: &Cluster, node: &str) {
+        let has_compacted = || values(cluster, &format!("compacted --node {node}")) == "3 8 9";
+        wait::until(&format!("{node} has compacted"), wait::LONG, || has_compacted().then_some(()));
+    }
+
     #[test]
     fn survivors_add_to_each_other_with_tiered_and_compacted_topics() {
         let turn = Turn::take("backup-survivors");
@@ -194,6 +200,7 @@ mod slow {
         dlog(&source, "produce t").stdin("a\nb\n").ok();
         assert_eq!(values(&source, "t --group g -n 1"), "a");
         tier::wait_tiered(&source, tier::TOPIC);
+        ["n1", "n3"].into_iter().for_each(|node| wait_compacted(&source, node));
 
         // n1 misses the last records and commits. n3 has them, and one that no majority has.
         wait_received(&source, "n1", "t");
@@ -204,18 +211,16 @@ mod slow {
             dlog(&source, "partition transfer t/0 --to n3").ok();
         }
         wait_received(&source, "n3", tier::TOPIC);
-        // A follower compacts after its leader.
-        wait::until("n3 has compacted", wait::LONG, || {
-            (values(&source, "compacted --node n3") == "3 8 9").then_some(())
-        });
         source.nodes[1].kill();
         // It fails if n3 notices first that it has no majority.
         let alone = dlog(&source, "produce t --acks leader --timeout 2s").stdin("unconfirmed\n").run();
+        wait_compacted(&source, "n3");
         source.nodes[2].kill();
 
         store.unmount();
         source.nodes[2].start();
         source.wait_reason("majority_lost");
+        wait_compacted(&source, "n3");
         let failed = run(&source, "backup", &dir, &["--node", "n3", "-o", "json", "--timeout", "2s"]);
         let failed = failed.expect_code(1).expect_says(&["--without-store"]);
         let expected = ["flights/0 unreadable", "on-n1/0 not_held", "t/0 unconfirmed"];
