@@ -118,7 +118,8 @@ pub fn node<'a>(catalogue: &'a Catalogue, name: &str) -> Result<&'a NodeInfo, Er
 /// Call it before a topic is described from this node's catalogue.
 ///
 /// # Errors
-/// `unavailable` if the node is behind, or lacks the topic and can't learn of it. The client then asks another.
+/// `unavailable` if the node is behind, or lacks the topic and can't learn of it. The client then
+/// asks another node.
 pub(super) async fn check_can_know(
     context: &super::NodeContext,
     caller: &Caller,

@@ -113,10 +113,9 @@ impl Asked {
             Isolation::Committed => self.handle.progress().last_stable().min(high_watermark),
             _ => high_watermark,
         };
-        let (log_start, reader) = (
-            self.handle.committed_log_start().min(high_watermark.max(self.handle.log_start())),
-            PartitionReader::new(&self.handle, isolation),
-        );
+        // After a snapshot, the committed start may be above the end that this replica knows.
+        let log_start = self.handle.committed_log_start().min(high_watermark).max(self.handle.log_start());
+        let reader = PartitionReader::new(&self.handle, isolation);
         let at_offset = match request.at {
             Some(at) => reader.find_time(TimeQuery::AtOrAfter(at), end, deadline).await?,
             None => None,

@@ -40,7 +40,7 @@ impl NodeContext {
     /// Whether another node leads group 0. A leader itself can't be behind, even if its disk is too
     /// full for its registration. And nobody catches up with the other side of a fork.
     fn hears_of_leader(&self) -> bool {
-        let replica = self.replicas.get(LogId::GROUP_ZERO).filter(|replica| replica.fork.get().is_none());
+        let replica = self.replicas.get(LogId::GROUP_ZERO).filter(|_| !self.has_forked());
         let leader = replica.and_then(|replica| replica.progress().leader);
         leader.is_some_and(|leader| leader.node() != self.node_id())
     }

@@ -21,7 +21,8 @@ const CONFIRMED_WITHIN: Duration = Duration::from_millis(800);
 /// A log, and the next offset to read.
 pub type Place = (LogId, Offset);
 
-/// Reports the unread records after each place whose log this node leads, once a majority has confirmed that.
+/// Reports the unread records after each place whose log this node leads. A majority must
+/// confirm that it does.
 pub async fn here(context: &NodeContext, places: Vec<LogPlace>) -> Vec<UnreadRecords> {
     let (deadline, confirmed_by) = (Instant::now() + WAIT_MAX, Instant::now() + CONFIRMED_WITHIN);
     let start = |place: LogPlace| {
@@ -34,7 +35,7 @@ pub async fn here(context: &NodeContext, places: Vec<LogPlace>) -> Vec<UnreadRec
     let confirm = |replica: &Arc<ReplicaHandle>| {
         let replica = Arc::clone(replica);
         async move {
-            replica.end_once_known(replica.ask_for_end().ok()?, confirmed_by).await.ok()?;
+            replica.confirmed_end(confirmed_by).await.ok()?;
             replica.leader_progress(confirmed_by).await.ok().map(|_| replica.log)
         }
     };

@@ -54,7 +54,8 @@ impl ProducerIds {
     }
 
     /// Returns `count` consecutive unique ids. `take_block` asks the catalogue; it is called only
-    /// if there aren't enough left and no reserve, by one caller at a time. Callers that wait share its failure.
+    /// if there aren't enough left and no reserve, by one caller at a time. Callers that wait
+    /// share its failure.
     ///
     /// # Errors
     /// `invalid_argument` for a count of 0 or more than [`PRODUCER_ID_BLOCK`]; those of

@@ -56,8 +56,8 @@ impl Metadata {
     /// Answers one request.
     ///
     /// # Errors
-    /// An invalid topic; `unavailable` from a node that is behind; with `fresh`, the errors of group 0; with `create_missing`, the rejection
-    /// of a topic.
+    /// An invalid topic; `unavailable` from a node that is behind; with `fresh`, the errors of
+    /// group 0; with `create_missing`, the rejection of a topic.
     pub async fn answer(&self, caller: &Caller, request: MetadataRequest) -> Result<MetadataResponse, ErrorDetail> {
         let wanted: Vec<TopicRef> =
             request.topics.into_iter().map(|selector| TopicRef::try_from(Some(selector))).collect::<Result<_, _>>()?;
@@ -182,10 +182,11 @@ impl Metadata {
     /// As [`Metadata::catch_up`], but waits as long as the change that follows would.
     ///
     /// # Errors
-    /// `timeout`.
+    /// `timeout`; `unavailable` if this node is behind or cut off.
     pub async fn catch_up_for_change(&self, asked: Instant) -> Result<(), ErrorDetail> {
         let mut caught_up = self.catch_up(asked).await;
         while caught_up.is_err() && asked.elapsed() < admin::COMMAND_TIMEOUT {
+            // Such a node fails without waiting, so the loop must end here.
             self.context.check_reaches_metadata()?;
             caught_up = self.catch_up(Instant::now()).await;
         }

@@ -175,7 +175,8 @@ struct Told {
 }
 
 impl Told {
-    /// A notice with the addresses of the connected nodes and this node's state, as far as they have changed.
+    /// A notice with the addresses of the connected nodes and this node's state. It leaves out
+    /// what hasn't changed.
     fn news(&mut self, context: &NodeContext) -> v1::StateNotice {
         let (book, mut notice) = (context.peers.book(), v1::StateNotice::default());
         let generation = book.generation();

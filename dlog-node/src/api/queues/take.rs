@@ -88,7 +88,7 @@ impl Source {
     /// Waits until it can offer all records that are acknowledged now, and returns their end. It may lack
     /// some if it is a new or a deposed leader, or if its followers have synced them first.
     async fn catch_up(&self) -> Result<u64, ErrorDetail> {
-        let end = self.replica.end_once_known(self.replica.ask_for_end()?, Instant::now() + CONFIRMED_WITHIN).await?;
+        let end = self.replica.confirmed_end(Instant::now() + CONFIRMED_WITHIN).await?;
         self.replica.readable(end, Instant::now() + READABLE_WITHIN).await.map(|()| end.0)
     }
 

@@ -113,6 +113,11 @@ impl ReplicaHandle {
         }
     }
 
+    /// Asks for the end of the log, and waits as [`Self::end_once_known`] does.
+    pub(crate) async fn confirmed_end(&self, deadline: Instant) -> Result<Offset, ErrorDetail> {
+        self.end_once_known(self.ask_for_end()?, deadline).await
+    }
+
     /// As [`Self::end_once_known`], if this replica still leads in `term`. A deposed one gets the end
     /// from its successor, but knows neither that one's epoch nor its log start.
     ///

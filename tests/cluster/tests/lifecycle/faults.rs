@@ -29,7 +29,8 @@ use std::time::{Duration, Instant};
 
 /// While each log has a connected majority, no client stands still for longer.
 const PROGRESS_WITHIN: Duration = Duration::from_secs(20);
-/// A paused node keeps its connections, so a client first waits for its own timeout. librdkafka's is the longest.
+/// A paused node keeps its connections, so a client first waits for its own timeout.
+/// librdkafka's is the longest.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(62);
 /// Nodes have reacted to a fault after this time. It ends once every client has got on after that.
 const REACTION_TIME: Duration = Duration::from_secs(8);
