@@ -255,7 +255,8 @@ class Tour(InBrowser):
 
         nodes.processes["n3"].kill()
         nodes.processes["n3"].wait()
-        browser.expect("Writes go on; one more failure", "Next: start it again (dlog serve --name n3", "2 of 3")
+        browser.expect("Writes go on; one more failure", "Next: if it doesn't run, start it again", "2 of 3")
+        browser.expect("dlog serve --name n3")
         browser.expect("n3, down since", "10 partitions miss a replica")
         browser.look("broken-overview")
         self.see(f"{page}#/partitions", "broken-partitions", "n3 down since")
