@@ -179,10 +179,14 @@ mod slow {
         cluster.assert_no_panic();
     }
 
-    /// A backup has what its replica serves at that moment, so the replica must have applied the compaction.
-    fn wait_compacted(cluster: &Cluster, node: &str) {
-        let has_compacted = || values(cluster, &format!("compacted --node {node}")) == "3 8 9";
-        wait::until(&format!("{node} has compacted"), wait::LONG, || has_compacted().then_some(()));
+    /// A killed node forgets the commits of its last moments, and without a majority nobody tells it again. It
+    /// then serves the records from before the compaction. A stop puts all commits on its disk.
+    fn store_compaction(cluster: &mut Cluster, node: usize) {
+        let read = format!("compacted --node {}", cluster.nodes[node].name());
+        wait::until("the node has compacted", wait::LONG, || (values(cluster, &read) == "3 8 9").then_some(()));
+        assert_eq!(cluster.nodes[node].terminate(), 0);
+        cluster.nodes[node].start();
+        cluster.wait_healthy();
     }
 
     #[test]
@@ -200,7 +204,7 @@ mod slow {
         dlog(&source, "produce t").stdin("a\nb\n").ok();
         assert_eq!(values(&source, "t --group g -n 1"), "a");
         tier::wait_tiered(&source, tier::TOPIC);
-        ["n1", "n3"].into_iter().for_each(|node| wait_compacted(&source, node));
+        store_compaction(&mut source, 2);
 
         // n1 misses the last records and commits. n3 has them, and one that no majority has.
         wait_received(&source, "n1", "t");
@@ -214,13 +218,11 @@ mod slow {
         source.nodes[1].kill();
         // It fails if n3 notices first that it has no majority.
         let alone = dlog(&source, "produce t --acks leader --timeout 2s").stdin("unconfirmed\n").run();
-        wait_compacted(&source, "n3");
         source.nodes[2].kill();
 
         store.unmount();
         source.nodes[2].start();
         source.wait_reason("majority_lost");
-        wait_compacted(&source, "n3");
         let failed = run(&source, "backup", &dir, &["--node", "n3", "-o", "json", "--timeout", "2s"]);
         let failed = failed.expect_code(1).expect_says(&["--without-store"]);
         let expected = ["flights/0 unreadable", "on-n1/0 not_held", "t/0 unconfirmed"];
