@@ -67,7 +67,7 @@ func (f franz) consumeAndCommit(topic, name string) {
 func (f franz) copyInTransactions(topic, name string) {
 	session := must(kgo.NewGroupTransactSession(f.options(
 		kgo.ConsumeTopics(topic), kgo.ConsumerGroup(name+"-copiers"), kgo.TransactionalID(name),
-		kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.TransactionTimeout(5*time.Minute), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 	)...))
 	for {
 		records := logErrors(session.PollFetches(context.Background()))

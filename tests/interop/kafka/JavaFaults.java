@@ -121,7 +121,7 @@ public final class JavaFaults {
 
     private void copy() {
         var consumer = consumer(name + "-copiers");
-        var producer = producer(Map.of("transactional.id", name));
+        var producer = producer(Map.of("transactional.id", name, "transaction.timeout.ms", "300000"));
         retrying(producer::initTransactions);
         var places = IntStream.range(0, partitions).mapToObj(partition -> new TopicPartition(topic, partition)).toList();
         consumer.assign(places);

@@ -11,7 +11,8 @@
 - It reads the topic in the group CLIENT-readers, and prints `read PARTITION OFFSET` and `committed PARTITION NEXT`.
 - It copies the topic to copies-CLIENT in transactions, and prints `copied PARTITION` after each commit.
 
-Any other line is a failure. All timeouts are the library's defaults.
+Any other line is a failure. All timeouts are the library's defaults, but that of a transaction: it outlasts the waits
+at a paused node, since a transaction that times out fences its producer.
 """
 
 import functools
@@ -28,6 +29,7 @@ from confluent_kafka import KafkaException, TopicPartition
 
 WRITE_EVERY = 0.1
 POLL_FOR = 0.2
+TRANSACTION_TIMEOUT_MS = 300_000
 READING = {"enable.auto.commit": False, "auto.offset.reset": "earliest"}
 
 
@@ -93,7 +95,8 @@ def retrying(call, *arguments):
 
 def copy(settings, topic, name, partitions):
     consumer = confluent_kafka.Consumer({**settings, **READING, "group.id": f"{name}-copiers"})
-    producer = confluent_kafka.Producer({**settings, "transactional.id": name})
+    transactional = {"transactional.id": name, "transaction.timeout.ms": TRANSACTION_TIMEOUT_MS}
+    producer = confluent_kafka.Producer({**settings, **transactional})
     retrying(producer.init_transactions)
     places = [TopicPartition(topic, partition) for partition in range(partitions)]
     consumer.assign(places)

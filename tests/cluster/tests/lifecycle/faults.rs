@@ -32,6 +32,8 @@ const PROGRESS_WITHIN: Duration = Duration::from_secs(20);
 /// A paused node keeps its connections, so a client first waits for its own timeout.
 /// librdkafka's is the longest.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(62);
+/// A copier is a producer and a consumer, and each of them waits at its own connection.
+const TIMEOUTS_IN_A_ROW: u32 = 2;
 /// Nodes have reacted to a fault after this time. It ends once every client has got on after that.
 const REACTION_TIME: Duration = Duration::from_secs(8);
 
@@ -46,7 +48,7 @@ fn start_cluster(dir: &Path, hosts: &Hosts, nodes: usize, is_closed: bool) -> Cl
 
 fn bound_under(kind: Kind) -> Duration {
     let bound = if std::env::var_os("DLOG_FAULT_PATIENT").is_some() { wait::LONG } else { PROGRESS_WITHIN };
-    if kind == Kind::Pause { bound + CLIENT_TIMEOUT } else { bound }
+    if kind == Kind::Pause { bound + CLIENT_TIMEOUT * TIMEOUTS_IN_A_ROW } else { bound }
 }
 
 /// Waits until every client has got on after `time`.

@@ -61,8 +61,9 @@ impl Changes {
             life.doing = name;
             change(life, fault, history);
             history.note(format!("`{name}` took {:.1?}", began.elapsed()));
-            history.assert_well(bound);
         }
+        // Only now, so that one wrong answer doesn't hide those of the later changes.
+        history.assert_well(bound);
         life.doing = "faults";
     }
 
@@ -118,7 +119,7 @@ fn renew(life: &mut Life, fault: &Fault, history: &History) {
     for group in GROUPS {
         for node in fault.running() {
             if ask_node(life, node, |kafka| offsets::committed(kafka, group, RENEWED, 0)) == Some(Some(OLD_OFFSET)) {
-                history.fail(&format!("n{} gives {group} the offset of a deleted topic", node + 1));
+                history.violation(format!("n{} gives {group} the offset of a deleted topic", node + 1));
             }
         }
         let one = OffsetCommitRequestPartition::default().with_committed_offset(NEW_OFFSET);

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 const EVENTS_KEPT: usize = 25;
+const VIOLATIONS_SHOWN: usize = 10;
 /// Progress is an event only after a pause of this length.
 const NOTABLE_PAUSE: Duration = Duration::from_secs(3);
 
@@ -103,9 +104,9 @@ impl History {
 
     #[track_caller]
     pub fn assert_no_violation(&self) {
-        let first = self.state().violations.first().cloned();
-        if let Some(violation) = first {
-            self.fail(&violation);
+        let first = Vec::from_iter(self.state().violations.iter().take(VIOLATIONS_SHOWN).cloned());
+        if !first.is_empty() {
+            self.fail(&first.join("\n"));
         }
     }
 
@@ -122,7 +123,7 @@ impl History {
     }
 
     #[track_caller]
-    pub fn fail(&self, what: &str) -> ! {
+    fn fail(&self, what: &str) -> ! {
         let events = Vec::from_iter(self.state().events.iter().cloned()).join("\n");
         panic!("{what}\n--- the last events ---\n{events}");
     }
