@@ -23,7 +23,7 @@ use crate::tier::Folder;
 use clients::Clients;
 use dlog_cluster_tests::{Cluster, Hosts, Random, Turn, hosts, wait};
 use fault::{Fault, Kind};
-use history::History;
+use history::{History, Report};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -97,6 +97,7 @@ fn of_one_seed() {
     let mut life = Life::of(dir, seed, cluster, Folder::new(dir));
     (life.doing, life.target) = ("faults", "faults");
     let history = History::new();
+    let _report = Report(history.clone());
     let mut clients = Clients::start(&mut life, &history);
     let background = [offsets::watch(&life, &history, &clients.groups()), worker::work(&life, &history)];
     await_progress(&history, &mut clients, Instant::now(), wait::LONG);

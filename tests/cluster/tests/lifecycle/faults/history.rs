@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 const EVENTS_KEPT: usize = 25;
-const VIOLATIONS_SHOWN: usize = 10;
+const VIOLATIONS_SHOWN: usize = 20;
 /// Progress is an event only after a pause of this length.
 const NOTABLE_PAUSE: Duration = Duration::from_secs(3);
 
@@ -104,10 +104,8 @@ impl History {
 
     #[track_caller]
     pub fn assert_no_violation(&self) {
-        let first = Vec::from_iter(self.state().violations.iter().take(VIOLATIONS_SHOWN).cloned());
-        if !first.is_empty() {
-            self.fail(&first.join("\n"));
-        }
+        let count = self.state().violations.len();
+        assert!(count == 0, "{count} answers were wrong");
     }
 
     /// Nothing is wrong, and nobody has stood still for longer than `bound` in this round.
@@ -117,14 +115,19 @@ impl History {
         let mut pauses = Vec::from_iter(self.state().progress.iter().map(|(it, last)| (last.elapsed(), it.clone())));
         pauses.push(self.state().longest.clone());
         pauses.retain(|(pause, _)| *pause > bound);
-        if !pauses.is_empty() {
-            self.fail(&format!("these stood still for too long: {pauses:.1?}"));
-        }
+        assert!(pauses.is_empty(), "these stood still for too long: {pauses:.1?}");
     }
+}
 
-    #[track_caller]
-    fn fail(&self, what: &str) -> ! {
-        let events = Vec::from_iter(self.state().events.iter().cloned()).join("\n");
-        panic!("{what}\n--- the last events ---\n{events}");
+/// Prints the first violations and the last events if it is dropped by a failure, whichever check has failed.
+pub struct Report(pub History);
+
+impl Drop for Report {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            let state = self.0.state();
+            state.violations.iter().take(VIOLATIONS_SHOWN).for_each(|what| eprintln!("faults: wrong: {what}"));
+            eprintln!("--- the last events ---\n{}", Vec::from_iter(state.events.iter().cloned()).join("\n"));
+        }
     }
 }
