@@ -29,7 +29,8 @@ from confluent_kafka import KafkaException, TopicPartition
 
 WRITE_EVERY = 0.1
 POLL_FOR = 0.2
-TRANSACTION_TIMEOUT_MS = 300_000
+# The second is the usual default, which a transactional producer would raise to the first.
+TRANSACTION_TIMEOUTS = {"transaction.timeout.ms": 300_000, "socket.timeout.ms": 60_000}
 READING = {"enable.auto.commit": False, "auto.offset.reset": "earliest"}
 
 
@@ -95,8 +96,7 @@ def retrying(call, *arguments):
 
 def copy(settings, topic, name, partitions):
     consumer = confluent_kafka.Consumer({**settings, **READING, "group.id": f"{name}-copiers"})
-    transactional = {"transactional.id": name, "transaction.timeout.ms": TRANSACTION_TIMEOUT_MS}
-    producer = confluent_kafka.Producer({**settings, **transactional})
+    producer = confluent_kafka.Producer({**settings, **TRANSACTION_TIMEOUTS, "transactional.id": name})
     retrying(producer.init_transactions)
     places = [TopicPartition(topic, partition) for partition in range(partitions)]
     consumer.assign(places)
