@@ -32,8 +32,9 @@ const PROGRESS_WITHIN: Duration = Duration::from_secs(20);
 /// A paused node keeps its connections, so a client first waits for its own timeout.
 /// librdkafka's is the longest.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(62);
-/// A copier is a producer and a consumer, and each of them waits at its own connection.
-const TIMEOUTS_IN_A_ROW: u32 = 2;
+/// librdkafka's copier can wait at its coordinator, then at an idle connection on which it asks for the new one,
+/// and then for a new connection to the group's old coordinator.
+const TIMEOUTS_IN_A_ROW: u32 = 3;
 /// Nodes have reacted to a fault after this time. It ends once every client has got on after that.
 const REACTION_TIME: Duration = Duration::from_secs(8);
 
