@@ -41,6 +41,7 @@ pub mod offset;
 pub mod partitioner;
 pub mod portability;
 pub mod queue;
+pub mod racks;
 pub mod record;
 pub mod recovery_gaps;
 pub mod registry;

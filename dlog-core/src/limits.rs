@@ -359,6 +359,19 @@ pub const GROUP_ZERO_KEPT_ENTRIES: u64 = 1024;
 /// Bytes of segments that are kept for [`GROUP_ZERO_KEPT_ENTRIES`] at most. Entries may be as large
 /// as [`COMMAND_BYTES_MAX`], and a snapshot then costs less than the appends.
 pub const GROUP_ZERO_KEPT_BYTES: u64 = 4 * MIB as u64;
+/// The most voters of group 0. Five voters tolerate two failures, and more would slow down every
+/// change of the catalogue.
+pub const GROUP_ZERO_VOTERS_MAX: usize = 5;
+
+/// How many of `nodes` nodes vote in group 0: the largest odd number, at most five.
+pub const fn voter_count(nodes: usize) -> usize {
+    if nodes >= GROUP_ZERO_VOTERS_MAX {
+        GROUP_ZERO_VOTERS_MAX
+    } else {
+        nodes.saturating_sub(1) / 2 * 2 + if nodes > 0 { 1 } else { 0 }
+    }
+}
+
 /// The topic whose partitions are the logs of the coordinators.
 pub const COORDINATOR_TOPIC: &str = "__coordinator";
 /// The number of partitions of [`COORDINATOR_TOPIC`]. The name of a consumer group decides its

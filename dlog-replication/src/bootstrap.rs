@@ -6,7 +6,7 @@
 
 use crate::command::{FoundCluster, FoundingMember};
 use crate::level::LEVEL;
-use dlog_core::limits::{NODE_NAME_BYTES_MAX, NODES_MAX};
+use dlog_core::limits::{NODE_NAME_BYTES_MAX, NODES_MAX, voter_count};
 use dlog_core::{NodeId, ReplicaId};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
@@ -14,9 +14,6 @@ use std::collections::BTreeMap;
 /// The prefix of the hashed bytes. If the encoding of the set ever changes, another prefix must
 /// give other cluster ids.
 const DOMAIN: &[u8] = b"dlog bootstrap set 1";
-/// The most voters of group 0. Five voters tolerate two failures, and more would slow down every
-/// change of the catalogue.
-pub const GROUP_ZERO_VOTERS_MAX: usize = 5;
 /// The number of a node's replica of group 0.
 const GROUP_ZERO_NUMBER: u32 = 1;
 
@@ -180,15 +177,6 @@ impl BootstrapSet {
 /// The replica of group 0 on a node of the bootstrap set.
 pub const fn group_zero_replica(node: NodeId) -> ReplicaId {
     ReplicaId::new(node, GROUP_ZERO_NUMBER)
-}
-
-/// How many of `nodes` nodes vote in group 0: the largest odd number, at most five.
-pub const fn voter_count(nodes: usize) -> usize {
-    if nodes >= GROUP_ZERO_VOTERS_MAX {
-        GROUP_ZERO_VOTERS_MAX
-    } else {
-        nodes.saturating_sub(1) / 2 * 2 + if nodes > 0 { 1 } else { 0 }
-    }
 }
 
 #[cfg(test)]

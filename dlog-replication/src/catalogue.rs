@@ -43,7 +43,6 @@ pub use topics::{NAMESPACE_DEFAULT, PartitionInfo, REPLICAS_DEFAULT, TopicInfo};
 pub use voters::MetadataVoters;
 
 use crate::access::{Access, ChangeAccess};
-use crate::bootstrap;
 use crate::changes::Changes;
 use crate::command::{AdmitNode, AlterTopic, Command, CommandBody, CommandId, DeleteTopic, FoundCluster, SetReplicas};
 use crate::level::{LEVEL_OF_DELETED_TOPICS, LEVEL_OF_RANDOM_PRODUCERS};
@@ -54,6 +53,8 @@ use copies::Copies;
 pub use defaults::TopicDefaults;
 use deleted::DeletedLogs;
 use deleted_tiered::DeletedTiered;
+use dlog_core::limits::voter_count;
+use dlog_core::racks::{RackNode, Racks};
 use dlog_core::{Frame, FrameKind, LogId, LogIndex, NodeId, PartitionIndex, ReplicaId, Term, TopicId};
 use ids::Ids;
 use nodes::Nodes;
@@ -336,7 +337,7 @@ impl Catalogue {
         }
         self.nodes.found(&found.members, changes)?;
         let nodes: Vec<NodeId> = self.nodes.iter().map(|info| info.node).collect();
-        let voters = nodes.iter().copied().take(bootstrap::voter_count(nodes.len())).collect();
+        let voters = nodes.iter().copied().take(voter_count(nodes.len())).collect();
         self.metadata.found(index, voters, changes);
         self.raise_level(found.level, changes);
         if found.closed {
@@ -410,6 +411,12 @@ impl Catalogue {
     /// Whether replicas may be placed on the node.
     pub fn takes_replicas(&self, node: NodeId) -> bool {
         self.node(node).is_some_and(NodeInfo::takes_replicas)
+    }
+
+    /// The nodes with their racks.
+    pub fn racks(&self) -> Racks {
+        let node = |info: &NodeInfo| RackNode { rack: info.rack.clone(), takes_replicas: info.takes_replicas() };
+        self.nodes().map(|info| (info.node, node(info))).collect()
     }
 
     /// Whether the node may lead partitions.

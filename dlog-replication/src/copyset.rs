@@ -10,7 +10,7 @@
 //!
 //! This module differs from the paper in two ways. If the end of a permutation doesn't fill a set,
 //! the next permutation completes it, so that every node is in the same number of sets. And a set
-//! has no more nodes of one rack than necessary.
+//! has the best spread over [racks](dlog_core::racks).
 
 use dlog_core::NodeId;
 use std::cmp::Reverse;
@@ -42,6 +42,16 @@ impl Copysets {
     /// in whatever order they come, so that topics share them. No sets if there are fewer
     /// candidates than replicas, or no replicas.
     pub fn generate(candidates: &[Candidate], replicas: usize, scatter_width: usize) -> Copysets {
+        Copysets::draw(candidates, replicas, scatter_width, Filling::Even)
+    }
+
+    /// The sets below level 9, which must stay exactly those of version 0.7. They only keep the most
+    /// nodes of one rack low, so five replicas may leave one of four racks unused.
+    pub fn generate_capped(candidates: &[Candidate], replicas: usize, scatter_width: usize) -> Copysets {
+        Copysets::draw(candidates, replicas, scatter_width, Filling::UpToCap)
+    }
+
+    fn draw(candidates: &[Candidate], replicas: usize, scatter_width: usize, filling: Filling) -> Copysets {
         let candidates: BTreeMap<NodeId, Option<&str>> =
             candidates.iter().map(|candidate| (candidate.node, candidate.rack.as_deref())).collect();
         let nodes = candidates.len();
@@ -54,7 +64,7 @@ impl Copysets {
         // Every set first takes a node that is in the fewest sets, so the least number of sets
         // rises and the loop ends.
         while generator.least_use() < permutations {
-            sets.push(generator.next_set());
+            sets.push(generator.next_set(filling));
         }
         Copysets { sets }
     }
@@ -75,6 +85,15 @@ fn permutations(nodes: usize, replicas: usize, scatter_width: usize) -> usize {
     // This takes at most `replicas` steps, since one of that many consecutive numbers is a multiple
     // of `replicas`.
     (wanted..).find(|count| (count * nodes).is_multiple_of(replicas)).unwrap_or(wanted)
+}
+
+/// How a set gets its nodes from the racks.
+#[derive(Clone, Copy)]
+enum Filling {
+    /// One from each rack, then a second one from each, and so on.
+    Even,
+    /// Any, while their rack is below the cap.
+    UpToCap,
 }
 
 /// Generates the sets. It always chooses a random node among those that are in the fewest sets so
@@ -124,7 +143,7 @@ impl Generator {
         self.uses.iter().copied().min().unwrap_or(usize::MAX)
     }
 
-    fn next_set(&mut self) -> Vec<NodeId> {
+    fn next_set(&mut self, filling: Filling) -> Vec<NodeId> {
         let mut order: Vec<usize> = (0..self.nodes.len()).collect();
         self.random.shuffle(&mut order);
         // Among equally used nodes, those come first whose rack has the most of them, so that the
@@ -139,14 +158,17 @@ impl Generator {
         order.sort_by_key(|&at| (self.uses[at], Reverse(equals[self.racks[at]][level(at)])));
         let mut in_rack = vec![0; self.rack_count];
         let mut set = Vec::with_capacity(self.replicas);
-        for at in order {
-            if in_rack[self.racks[at]] < self.rack_cap {
-                in_rack[self.racks[at]] += 1;
-                self.uses[at] += 1;
-                set.push(self.nodes[at]);
-            }
-            if set.len() == self.replicas {
-                break;
+        let first_cap = match filling {
+            Filling::Even => 1,
+            Filling::UpToCap => self.rack_cap,
+        };
+        for cap in first_cap..=self.rack_cap {
+            for &at in &order {
+                if set.len() < self.replicas && in_rack[self.racks[at]] < cap && !set.contains(&self.nodes[at]) {
+                    in_rack[self.racks[at]] += 1;
+                    self.uses[at] += 1;
+                    set.push(self.nodes[at]);
+                }
             }
         }
         set.sort_unstable();

@@ -8,11 +8,12 @@ mod leaving;
 mod lost_majority;
 mod moves;
 mod partitions;
+mod racks;
 mod topics;
 
-use crate::bootstrap::voter_count;
 use crate::catalogue::{Catalogue, NodeInfo};
 use crate::quorum::majority;
+use dlog_core::limits::voter_count;
 use dlog_core::text;
 use dlog_core::{LogId, NodeId, Offset, ReplicaId, Term};
 use lost_majority::LostMajority;
@@ -216,6 +217,7 @@ pub fn health(catalogue: &Catalogue, reports: &BTreeMap<NodeId, NodeReport>) -> 
     lost.add_to(&mut reasons);
     let mut warnings = warnings(catalogue, &nodes, reports);
     warnings.extend(leaving::drained(catalogue));
+    warnings.extend(racks::crowded(catalogue));
     warnings.extend(topics::not_compacted(catalogue));
     warnings.extend(topics::inactive_settings(catalogue));
     warnings.extend(topics::single_replica(catalogue));

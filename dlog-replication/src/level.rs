@@ -71,6 +71,7 @@
 //! Level 9 allows:
 //! - a note on every topic that a restore creates: [`CopyInfo`](crate::catalogue::CopyInfo)
 //! - the settings of topics and queues that Kafka 4.4 has added
+//! - copysets with the best spread over racks, and the moves that get there
 
 use crate::command::CommandBody;
 use crate::settings::level_of;
@@ -157,6 +158,8 @@ pub const LEVEL_OF_MIRRORED_PROTECTION: u32 = 8;
 pub const LEVEL_OF_RESTORE_NOTES: u32 = 9;
 /// The level from which topics and queues store the settings that Kafka 4.4 has added.
 pub const LEVEL_OF_KAFKA_4_4: u32 = 9;
+/// The level from which every log gets the best spread over racks.
+pub const LEVEL_OF_RACKS: u32 = 9;
 
 impl CommandBody {
     /// The level that the catalogue must have before such a command may be proposed.

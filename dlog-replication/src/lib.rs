@@ -12,6 +12,7 @@
 //! clock, uses only ordered maps, and computes the seeds of its random numbers from the catalogue.
 
 pub mod access;
+mod best_spread;
 pub mod bootstrap;
 pub mod catalogue;
 mod changes;

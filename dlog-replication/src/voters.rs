@@ -1,15 +1,19 @@
 //! Chooses the voters of group 0.
 //!
-//! There are as many as [`voter_count`] gives for the number of nodes, in as many racks as
-//! possible. A voter that is lost or being decommissioned is replaced by a node that is in sync.
+//! There are as many as [`voter_count`] gives for the number of nodes, with the best spread over
+//! [racks](dlog_core::racks). A voter that is lost or being decommissioned is replaced by a node that
+//! is in sync.
+//!
 //! There is one step at a time: the next follows when the log has reached the last one, or when the
 //! chosen node is lost too. The number stays odd, since an even one tolerates no more failures.
 
-use crate::bootstrap::voter_count;
 use crate::catalogue::Catalogue;
 use crate::command::SetMetadataVoters;
+use crate::level::LEVEL_OF_RACKS;
 use dlog_core::NodeId;
-use std::collections::{BTreeMap, BTreeSet};
+use dlog_core::limits::voter_count;
+use dlog_core::racks::Racks;
+use std::collections::BTreeSet;
 
 /// The state of the nodes' replicas, as the leader of group 0 knows it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -28,7 +32,6 @@ pub fn improve(catalogue: &Catalogue, observed: &Observed) -> Option<SetMetadata
     if metadata.intended.is_empty() || !(metadata.is_confirmed() || stuck) {
         return None;
     }
-    let racks = Racks::of(catalogue);
     let now: BTreeSet<NodeId> = metadata.intended.iter().copied().collect();
     let stays = |node: &NodeId| catalogue.takes_replicas(*node);
     let count = catalogue.nodes().filter(|info| stays(&info.node)).count();
@@ -37,23 +40,24 @@ pub fn improve(catalogue: &Catalogue, observed: &Observed) -> Option<SetMetadata
         fit: observed.fit.iter().copied().filter(stays).collect(),
         lost: observed.lost.iter().copied().chain(now.iter().copied().filter(|node| !stays(node))).collect(),
     };
-    let next = step(&now, voter_count(count), &observed, &racks)?;
+    let next = step(&now, voter_count(count), &observed, catalogue)?;
     Some(SetMetadataVoters { nodes: next.iter().map(|node| node.0).collect(), intent: metadata.intent.0 })
 }
 
 /// The voters after one step; `None` if no step is needed or possible.
-fn step(now: &BTreeSet<NodeId>, count: usize, observed: &Observed, racks: &Racks) -> Option<BTreeSet<NodeId>> {
+fn step(now: &BTreeSet<NodeId>, count: usize, observed: &Observed, catalogue: &Catalogue) -> Option<BTreeSet<NodeId>> {
+    let racks = catalogue.racks();
     let with = |add: NodeId| now.iter().copied().chain([add]).collect::<BTreeSet<NodeId>>();
     let without = |set: &BTreeSet<NodeId>, gone: NodeId| set.iter().copied().filter(|node| *node != gone).collect();
     if now.len() > count {
         let goes =
-            now.iter().copied().max_by_key(|node| (observed.lost.contains(node), racks.shared(*node, now), *node))?;
+            now.iter().copied().max_by_key(|node| (observed.lost.contains(node), beside(&racks, *node, now), *node))?;
         return Some(without(now, goes));
     }
     // The best node to add to this set.
     let best_beside = |set: &BTreeSet<NodeId>| {
         let candidates = observed.fit.iter().copied().filter(|node| !now.contains(node) && !set.contains(node));
-        candidates.min_by_key(|node| (racks.members(*node, set), *node))
+        candidates.min_by_key(|node| (beside(&racks, *node, set), *node))
     };
     let best = best_beside(now);
     if now.len() < count {
@@ -69,31 +73,18 @@ fn step(now: &BTreeSet<NodeId>, count: usize, observed: &Observed, racks: &Racks
         let best = best_beside(&without(now, lost))?;
         return Some(without(&with(best), lost));
     }
-    // Spread the voters over more racks, but only while all voters are in sync, because the cluster
+    // Spread the voters better, but only while all of them are in sync, because the cluster
     // tolerates fewer failures during a change.
-    let best = best.filter(|node| racks.members(*node, now) == 0 && now.is_subset(&observed.fit))?;
-    let goes = now.iter().copied().filter(|node| racks.shared(*node, now)).max()?;
-    Some(without(&with(best), goes))
+    let best = best.filter(|_| now.is_subset(&observed.fit))?;
+    let goes = now.iter().copied().max_by_key(|node| (beside(&racks, *node, now), *node))?;
+    let is_better = beside(&racks, best, now) < beside(&racks, goes, now);
+    // Until the upgrade is finished, only a rack without a voter gets one.
+    let is_allowed = catalogue.level() >= LEVEL_OF_RACKS || beside(&racks, best, now) == 0;
+    (is_better && is_allowed).then(|| without(&with(best), goes))
 }
 
-/// The rack of each node. A node without one is a rack of its own.
-struct Racks(BTreeMap<NodeId, String>);
-
-impl Racks {
-    fn of(catalogue: &Catalogue) -> Racks {
-        let named = catalogue.nodes().filter_map(|info| Some((info.node, info.rack.clone()?)));
-        Racks(named.collect())
-    }
-
-    /// How many other nodes of `set` are in the rack of `node`.
-    fn members(&self, node: NodeId, set: &BTreeSet<NodeId>) -> usize {
-        let Some(rack) = self.0.get(&node) else { return 0 };
-        set.iter().filter(|other| **other != node && self.0.get(other) == Some(rack)).count()
-    }
-
-    fn shared(&self, node: NodeId, set: &BTreeSet<NodeId>) -> bool {
-        self.members(node, set) > 0
-    }
+fn beside(racks: &Racks, node: NodeId, set: &BTreeSet<NodeId>) -> usize {
+    racks.beside(node, &Vec::from_iter(set.iter().copied()))
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@
 use crate::catalogue::load::Load;
 use crate::catalogue::{Catalogue, NodeInfo};
 use crate::copyset::{Candidate, Copysets, Fnv, SCATTER_WIDTH_DEFAULT};
+use crate::level::LEVEL_OF_RACKS;
 use dlog_core::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -76,7 +77,8 @@ pub fn copysets(catalogue: &Catalogue, replicas: u32) -> Copysets {
     let takers = catalogue.nodes().filter(|info| info.takes_replicas());
     let candidates: Vec<Candidate> =
         takers.map(|info| Candidate { node: info.node, rack: info.rack.clone() }).collect();
-    Copysets::generate(&candidates, replicas as usize, SCATTER_WIDTH_DEFAULT)
+    let generate = if catalogue.level() >= LEVEL_OF_RACKS { Copysets::generate } else { Copysets::generate_capped };
+    generate(&candidates, replicas as usize, SCATTER_WIDTH_DEFAULT)
 }
 
 /// All nodes that may lead, sorted by the number of partitions that they should lead. The order of

@@ -3,10 +3,10 @@
 
 use super::state::{Key, MetadataValue, NodeValue, PartitionValue};
 use super::{AuditEntry, Catalogue, LoadError, PartitionInfo};
-use crate::bootstrap::voter_count;
 use crate::changes::{Changes, StateKey};
 use crate::level::LEVEL_OF_RECOVERY_GAPS;
 use crate::node_state::NodeState;
+use dlog_core::limits::voter_count;
 use dlog_core::recovery_gaps::RecoveryGaps;
 use dlog_core::{LogId, LogIndex, NodeId, ReplicaId, Term};
 use prost::Message;

@@ -96,6 +96,11 @@ pub struct PartitionInfo {
 }
 
 impl PartitionInfo {
+    /// The nodes of the intended replicas.
+    pub fn nodes(&self) -> Vec<NodeId> {
+        self.intended.iter().map(|replica| replica.node()).collect()
+    }
+
     /// The replicas that must be kept, in rising order: the intended ones and the last confirmed
     /// ones. A majority of the confirmed ones decides until the next confirmation.
     pub fn needed(&self) -> BTreeSet<ReplicaId> {

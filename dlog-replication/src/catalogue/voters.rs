@@ -4,10 +4,11 @@
 use super::nodes::Nodes;
 use super::state::{Key, MetadataValue};
 use super::topics::intents::check_confirm;
-use crate::bootstrap::{GROUP_ZERO_VOTERS_MAX, group_zero_replica};
+use crate::bootstrap::group_zero_replica;
 use crate::changes::Changes;
 use crate::command::{ConfirmReplicas, SetMetadataVoters};
 use crate::outcome::{CommandOutcome, Rejection, RejectionCode};
+use dlog_core::limits::GROUP_ZERO_VOTERS_MAX;
 use dlog_core::{LogIndex, NodeId, ReplicaId};
 use std::collections::BTreeSet;
 

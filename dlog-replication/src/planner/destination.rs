@@ -4,6 +4,7 @@
 use crate::catalogue::load::Load;
 use crate::catalogue::placement::copysets;
 use crate::catalogue::{Catalogue, PartitionInfo};
+use dlog_core::racks::Racks;
 use dlog_core::{NodeId, ReplicaId};
 use std::cell::{RefCell, RefMut};
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) struct Destinations<'a> {
     catalogue: &'a Catalogue,
     nodes: Vec<NodeId>,
+    pub(super) racks: Racks,
     /// The copysets for each number of replicas, generated on first use.
     copysets: RefCell<BTreeMap<usize, BTreeSet<Vec<NodeId>>>>,
 }
@@ -19,7 +21,8 @@ pub(super) struct Destinations<'a> {
 impl<'a> Destinations<'a> {
     pub(super) fn new(catalogue: &'a Catalogue, alive: &BTreeSet<NodeId>) -> Destinations<'a> {
         let takers = catalogue.nodes().filter(|info| info.takes_replicas() && alive.contains(&info.node));
-        Destinations { catalogue, nodes: takers.map(|info| info.node).collect(), copysets: RefCell::default() }
+        let nodes = takers.map(|info| info.node).collect();
+        Destinations { catalogue, nodes, racks: catalogue.racks(), copysets: RefCell::default() }
     }
 
     pub(super) fn nodes(&self) -> &[NodeId] {
@@ -39,7 +42,7 @@ impl<'a> Destinations<'a> {
     fn best_beside(&self, stay: &[NodeId], free: impl Iterator<Item = NodeId>, load: &Load) -> Option<NodeId> {
         free.min_by_key(|node| {
             let set: Vec<NodeId> = stay.iter().copied().chain([*node]).collect();
-            (self.shared_racks(&set), load.replicas(*node), !self.is_copyset(set), *node)
+            (self.racks.shared(&set), load.replicas(*node), !self.is_copyset(set), *node)
         })
     }
 
@@ -56,18 +59,11 @@ impl<'a> Destinations<'a> {
         let fits = |set: &&Vec<NodeId>| {
             stay.iter().all(|node| set.contains(node))
                 && set.iter().all(|node| stay.contains(node) || self.nodes.contains(node))
-                && self.shared_racks(set) <= self.shared_racks(&picked)
+                && self.racks.shared(set) <= self.racks.shared(&picked)
         };
         let carried = |set: &&Vec<NodeId>| set.iter().map(|node| load.replicas(*node)).sum::<u64>();
         let copyset = self.copysets_of(count).iter().filter(fits).min_by_key(carried).cloned();
         Some(copyset.unwrap_or(picked))
-    }
-
-    /// How many pairs of these nodes share a rack.
-    pub(super) fn shared_racks(&self, set: &[NodeId]) -> usize {
-        let rack = |node: &NodeId| self.catalogue.node(*node).and_then(|info| info.rack.as_deref());
-        let racks: Vec<&str> = set.iter().filter_map(rack).collect();
-        (1..racks.len()).map(|at| racks[..at].iter().filter(|other| **other == racks[at]).count()).sum()
     }
 
     /// Whether these nodes are one of the copysets, from which new partitions get their nodes.

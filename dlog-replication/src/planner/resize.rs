@@ -74,7 +74,7 @@ impl Planner<'_> {
                     (self.seen.alive.contains(&node), led.in_sync.contains(replica)),
                     (self.catalogue.takes_replicas(node), self.catalogue.may_lead(node)),
                     *replica == partition.preferred,
-                    self.destinations.shared_racks(&others),
+                    self.destinations.racks.shared(&others),
                     std::cmp::Reverse(self.load.replicas(node)),
                 )
             };

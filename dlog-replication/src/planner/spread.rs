@@ -1,9 +1,15 @@
-//! Balances the load: moves replicas and leaderships from nodes with many to nodes with few, for
-//! example after a new node has joined.
+//! Spreads each partition over the racks, and then balances the load: moves replicas and leaderships
+//! from nodes with many to nodes with few, for example after a new node has joined.
+//!
+//! A move for the racks lowers the pairs of replicas that share one, and a move for the balance never
+//! raises them. Copysets only decide between equal moves. So no rule undoes the work of another.
 
 use super::Planner;
+use crate::best_spread::BestSpread;
 use crate::catalogue::PartitionInfo;
+use crate::level::LEVEL_OF_RACKS;
 use dlog_core::{NodeId, ReplicaId};
+use std::cmp::Reverse;
 
 /// The difference in load between two nodes that is always accepted, because a move would cost more
 /// than it helps.
@@ -19,15 +25,40 @@ fn slack(loads: &[(u64, NodeId)]) -> u64 {
 
 impl Planner<'_> {
     /// Does nothing while a node doesn't answer or is leaving, since replacing its replicas is more
-    /// important. Replicas move first, because leaderships depend on them.
+    /// important, and a rack that is only down must keep its share. Replicas move first, because
+    /// leaderships depend on them.
     pub(super) fn spread(&mut self) {
         let is_well = |node: NodeId| self.destinations.nodes().contains(&node);
         if !self.catalogue.nodes().all(|info| is_well(info.node)) {
             return;
         }
+        if self.catalogue.level() >= LEVEL_OF_RACKS {
+            self.spread_over_racks();
+        }
         while self.under_way < self.at_once && self.spread_replica() {}
         if self.steps.is_empty() {
             while self.steps.len() < self.at_once && self.spread_leadership() {}
+        }
+    }
+
+    /// Moves one replica of each partition that a move spreads better. The coordinators come first,
+    /// since they are small, and all groups and transactions need them.
+    fn spread_over_racks(&mut self) {
+        let best = BestSpread::of(self.catalogue);
+        let mut crowded = Vec::from_iter(self.catalogue.partitions().filter(|it| best.improves_on(&it.nodes())));
+        crowded.retain(|partition| self.is_free(partition));
+        crowded.sort_by_key(|partition| (!partition.log.has_state(), self.seen.led[&partition.log].bytes));
+        for partition in crowded.into_iter().take(self.at_once.saturating_sub(self.under_way)) {
+            let (nodes, racks) = (partition.nodes(), &self.destinations.racks);
+            let leaver = partition.intended.iter().copied().max_by_key(|replica| {
+                let node = replica.node();
+                (racks.beside(node, &nodes), self.load.replicas(node), Reverse(*replica == partition.preferred))
+            });
+            let leaver = leaver.expect("a partition has a replica");
+            // All nodes answer, so the best of them is in a rack with fewer replicas.
+            if let Some(to) = self.destinations.best(partition, Some(leaver), &self.load) {
+                self.exchange(partition, leaver, to);
+            }
         }
     }
 
@@ -82,7 +113,7 @@ impl Planner<'_> {
         }
         let before: Vec<NodeId> = partition.intended.iter().map(|replica| replica.node()).collect();
         let after: Vec<NodeId> = before.iter().map(|node| if *node == leaver.node() { to } else { *node }).collect();
-        (self.destinations.shared_racks(&after) <= self.destinations.shared_racks(&before))
+        (self.destinations.racks.shared(&after) <= self.destinations.racks.shared(&before))
             .then(|| self.destinations.is_copyset(after))
     }
 

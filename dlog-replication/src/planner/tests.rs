@@ -1,6 +1,7 @@
 //! The planner on clusters that nodes leave and come to: each step is small and safe, and the steps
 //! come to an end.
 
+mod racks;
 mod resizing;
 
 use super::*;
@@ -17,10 +18,14 @@ fn is_complete(forecast: &Forecast) -> bool {
 
 /// A founded cluster whose nodes stand in these racks.
 fn founded(racks: &[&str]) -> Catalogue {
+    founded_at(crate::LEVEL, racks)
+}
+
+fn founded_at(level: u32, racks: &[&str]) -> Catalogue {
     let members = (1u8..).zip(racks).map(|(node, _)| (format!("n{node}"), [node; 16]));
     let mut catalogue = Catalogue::new();
     let found = BootstrapSet::new(members).expect("valid").found_command();
-    apply(&mut catalogue, CommandBody::FoundCluster(found));
+    apply(&mut catalogue, CommandBody::FoundCluster(crate::FoundCluster { level, ..found }));
     for (node, rack) in (1u32..).zip(racks) {
         apply(&mut catalogue, CommandBody::RegisterNode(register(node, rack)));
     }
@@ -117,6 +122,10 @@ fn check(catalogue: &Catalogue, seen: &Seen, step: &CommandBody) {
     let leaves = before.difference(&after).find(|node| catalogue.takes_replicas(**node) && !seen.away.contains(node));
     if leaves.is_some() {
         assert!(info.intended.iter().all(|replica| seen.led[&info.log].in_sync.contains(replica)), "it wasn't needed");
+    }
+    if leaves.is_some_and(|node| info.confirmed.iter().any(|replica| replica.node() == *node)) {
+        let survived = |set: &BTreeSet<NodeId>| racks::survived(catalogue, &Vec::from_iter(set.iter().copied()));
+        assert!(survived(&after) >= survived(&before), "{before:?} to {after:?}");
     }
 }
 

@@ -101,7 +101,7 @@ fn a_node_is_let_in_once_and_counts_when_it_has_come() {
     let metadata = catalogue.metadata_voters().clone();
     assert_eq!((metadata.intended, metadata.intent), (before.intended, intent), "the same voters, one more to follow");
     let followers = Intent::of(&catalogue, LogId::GROUP_ZERO).expect("founded").learners;
-    assert_eq!(followers, [bootstrap::group_zero_replica(NodeId(2))].into());
+    assert_eq!(followers, [crate::bootstrap::group_zero_replica(NodeId(2))].into());
     assert_eq!(apply(&mut catalogue, CommandBody::AdmitNode(admit(2))), let_in, "it lost the answer and asks again");
     assert_eq!(catalogue.metadata_voters().intent, intent);
 

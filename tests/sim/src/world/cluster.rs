@@ -10,8 +10,9 @@ use crate::options::TopicOptions;
 use crate::report::Failure;
 use crate::schedule::MILLISECOND;
 use dlog_consensus::Membership;
+use dlog_core::limits::voter_count;
 use dlog_core::{LogId, LogIndex, ProducerId, ReplicaId, Term, TopicId};
-use dlog_replication::bootstrap::{BootstrapSet, voter_count};
+use dlog_replication::bootstrap::BootstrapSet;
 use dlog_replication::catalogue::PartitionInfo;
 use dlog_replication::command::CreateCoordinators;
 use dlog_replication::{

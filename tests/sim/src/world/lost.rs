@@ -14,7 +14,7 @@ use crate::node::states::States;
 use crate::node::{Copy, Lost, node_of, number_of};
 use crate::schedule::MILLISECOND;
 use dlog_core::LogId;
-use dlog_replication::bootstrap::voter_count;
+use dlog_core::limits::voter_count;
 use dlog_replication::quorum::majority;
 use dlog_replication::{CommandBody, SetMetadataVoters, SetReplicas};
 use dlog_storage::state_store::memory::MemoryStateStore;
