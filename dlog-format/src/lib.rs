@@ -7,6 +7,7 @@ pub mod deletion;
 pub mod exit;
 pub mod jobs;
 pub mod out;
+pub mod racks;
 pub mod records;
 pub mod retries;
 pub mod schemas;

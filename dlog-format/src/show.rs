@@ -14,6 +14,7 @@ pub mod log;
 pub mod node;
 pub mod problem;
 pub mod queue;
+pub mod racks;
 pub mod series;
 pub mod table;
 pub mod tier;

@@ -9,8 +9,9 @@ import { button, dialog, figure, heading, nodeLink, pager, state, table, topicLi
 function change({ name, state, alive }, kind) {
   const verb = { active: "Drain", draining: "Undrain" }[state];
   const path = `nodes/${segment(name)}/${verb?.toLowerCase()}`;
-  const confirm = ({ steps }) => dialog(`${verb} ${name}?`, [
+  const confirm = ({ steps, warning }) => dialog(`${verb} ${name}?`, [
     h("p", {}, verb === "Drain" ? `${name} hands over ${some(steps.length, "leadership")} and keeps its data.` : `${name} may lead partitions again.`),
+    warning && h("p", {}, h("strong", {}, "Warning: "), visible(warning)),
     steps.length > 0 && h("ul.card.lines", {},
       steps.slice(0, 5).map((step) => h("li", {}, `${step.topic === "__coordinator" ? "Consumer groups" : step.topic} / ${step.partition} goes to ${step.to}`)),
       steps.length > 5 && h("li.quiet", {}, `and ${count(steps.length - 5)} more`)),
@@ -27,10 +28,20 @@ function condition(node) {
   return state("warn", node.state === "draining" && !node.leaders ? "drained" : node.state);
 }
 
+function rackLosses({ racks, advice }) {
+  const isSafe = (one) => one.stops_metadata === false && one.stops_coordinators + one.stops_partitions === 0;
+  const row = (one) => [visible(one.rack), one.nodes.join(" "), isSafe(one) ? state("good", one.stops) : [state("warn", "at risk"), h("small", {}, one.stops)]];
+  return racks.length > 0 && [
+    h("h2", {}, "Racks"),
+    table("Racks", ["Rack:name", "Nodes", "Its loss stops"], racks.map(row)),
+    advice.map((line) => h("p.quiet", {}, "Next: ", visible(line))),
+  ];
+}
+
 export const nodes = () => ({
   title: "Nodes",
-  load: () => Promise.all([refreshNodes(), ask("recent")]),
-  draw([all, recent]) {
+  load: () => Promise.all([refreshNodes(), ask("recent"), ask("racks")]),
+  draw([all, recent, racks]) {
     const rows = all.map((node) => {
       const own = recent.nodes.find(({ name }) => name === node.name) ?? {};
       return [
@@ -47,6 +58,7 @@ export const nodes = () => ({
       heading("Nodes"),
       table("Nodes", [...columns, ...(hasRole("operator") ? ["Action:number.unnamed"] : [])], rows),
       h("p.foot.extra", {}, "The partitions that a node leads and holds include dlog's own, which keep consumer groups and transactions."),
+      rackLosses(racks),
     ];
   },
 });

@@ -25,6 +25,7 @@ async function partitionsInTrouble(health) {
 function headline({ healthy, partitions, reasons }, { silent, thin }) {
   if (silent) return ["bad", `${some(silent, "partition takes", "partitions take")} no writes`];
   if (partitions.without_leader) return ["bad", "Some consumer groups and transactions can't commit"];
+  if (reasons.some(({ code }) => code === "metadata_without_leader")) return ["bad", "New producers may not start, and topics can't be changed"];
   if (thin) return ["warn", "Writes go on; one more failure may stop them"];
   if (!healthy) return ["warn", "Something needs attention"];
   return reasons.length ? ["warn", `Running, with ${some(reasons.length, "warning")}`] : ["good", "All is well"];

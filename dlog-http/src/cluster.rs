@@ -8,9 +8,11 @@ use super::topics::{Listing, TOTAL};
 use dlog_client::Error;
 use dlog_client::v1::{ListPartitionsRequest, NodeChange, NodeChangeStep, NodeStatsRequest};
 use dlog_core::error::ErrorDetail;
+use dlog_format::racks::Layout;
 use dlog_format::show::cluster::{HealthJson, StatusJson};
 use dlog_format::show::group::{GroupJson, GroupSummaryJson};
 use dlog_format::show::node::{NodeJson, describe_one};
+use dlog_format::show::racks::{self, RacksJson};
 use dlog_format::show::series::SeriesJson;
 use dlog_format::{jobs, units};
 use serde::Serialize;
@@ -31,6 +33,10 @@ pub struct NodeChangeJson<'a> {
     #[schema(inline)]
     steps: Vec<StepJson>,
     dry_run: bool,
+    /// Present if the loss of another rack would stop more while the drained node is stopped
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    warning: Option<String>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -76,6 +82,14 @@ pub async fn nodes(call: Call) -> HttpResult {
     Ok(HttpResponse::json(&NodeJson::list(&call.admin().nodes().await?)))
 }
 
+pub async fn racks(call: Call) -> HttpResult {
+    call.query.end()?;
+    let admin = call.admin();
+    // The status checks the caller's role, which the layout of a cluster without racks doesn't.
+    let (_, layout) = tokio::try_join!(admin.status(), Layout::ask(&admin))?;
+    Ok(HttpResponse::json(&RacksJson::new(&layout)))
+}
+
 pub async fn node(call: Call) -> HttpResult {
     call.query.end()?;
     let described = describe_one(&call.caller.client, call.name()).await.map_err(|error| {
@@ -96,6 +110,10 @@ pub async fn undrain(call: Call) -> HttpResult {
 async fn change(mut call: Call, change: NodeChange) -> HttpResult {
     let dry_run = call.query.switch("dry_run")?;
     call.query.end()?;
+    let mut warning = None;
+    if change == NodeChange::Drain {
+        warning = racks::warning(&Layout::ask(&call.admin()).await, |it| racks::warning_of_drain(it, call.name()));
+    }
     let changed = call.admin().change_node(call.name(), change, dry_run).await?;
     let step = |NodeChangeStep { topic, partition, from, to, .. }| StepJson { topic, partition, from, to };
     let steps = changed.steps.into_iter().map(step).collect();
@@ -105,6 +123,7 @@ async fn change(mut call: Call, change: NodeChange) -> HttpResult {
         state: changed.state,
         steps,
         dry_run,
+        warning,
     }))
 }
 

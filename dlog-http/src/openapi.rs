@@ -197,8 +197,8 @@ mod tests {
         let expected = "Binary Bytes Compaction DeadJobsReport Decoded Entry Group GroupSeek GroupSummary Header \
                         Health Job JobCounts JobList Jobs KeyWritten Keys ListedJob Moves NewRecord NewSettings \
                         NewTopic Node NodeChange OffsetChange Offsets Outcome Page Partition PartitionCounts Problem \
-                        Queue QueueChange QueueSettings Receipts Recent Record Report Result Series Session Settings \
-                        Settlements Status Tier Topic TopicChange TopicSummary UsedSchema User Written";
+                        Queue QueueChange QueueSettings Racks Receipts Recent Record Report Result Series Session \
+                        Settings Settlements Status Tier Topic TopicChange TopicSummary UsedSchema User Written";
         let document = document();
         let names = Vec::from_iter(document["components"]["schemas"].as_object().expect("schemas").keys());
         assert_eq!(names, Vec::from_iter(expected.split(' ')));

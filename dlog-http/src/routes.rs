@@ -78,6 +78,7 @@ routes! {
     GET    "status"                                            Overview   cluster::status,    get_status;
     GET    "recent"                                            Overview   recent::show,       get_recent;
     GET    "moves"                                             Overview   cluster::moves,     get_moves;
+    GET    "racks"                                             Overview   cluster::racks,     get_racks;
     GET    "nodes"                                             Overview   cluster::nodes,     list_nodes;
     GET    "nodes/{node}"                                      Read   cluster::node,      describe_node;
     POST   "nodes/{node}/drain"                                Change cluster::drain,     drain_node;

@@ -1,12 +1,15 @@
-//! `dlog placement`: how replicas are distributed across nodes, and the resulting risk of data
-//! loss.
+//! `dlog placement`: how replicas are distributed across nodes, the resulting risk of data loss, and
+//! what the loss of each rack would stop.
 
 use anyhow::Context;
+use dlog_client::Error;
 use dlog_client::v1::PlacementResponse;
 use dlog_format::cli::args::ShowArgs;
 use dlog_format::cli::runtime;
 use dlog_format::exit::Exit;
 use dlog_format::out;
+use dlog_format::racks::Layout;
+use dlog_format::show::racks::{RacksJson, warning};
 use dlog_format::show::table;
 use serde_json::{Value, json};
 
@@ -14,12 +17,20 @@ pub fn run(args: ShowArgs) -> anyhow::Result<Exit> {
     runtime::run_until_interrupted(async {
         let client = args.client.connect().await?;
         let placement = client.admin().placement().await.context("can't get the placement")?;
+        let racks = RacksJson::new(&Layout::ask(&client.admin()).await.context("can't get the racks")?);
         match args.output.is_json() {
-            true => out::json(&to_json(&placement))?,
-            false => out::print(&text(&placement))?,
+            true => out::json(&to_json(&placement, &racks))?,
+            false => out::print(&(text(&placement) + &racks.text()))?,
         }
         Ok(Exit::Done)
     })
+}
+
+/// Prints the warning that a change deserves, if any.
+pub(crate) fn warn(layout: &Result<Layout, Error>, of_change: impl FnOnce(&Layout) -> Option<String>) {
+    if let Some(text) = warning(layout, of_change) {
+        out::note(format!("warning: {text}"));
+    }
 }
 
 /// The least, the mean and the greatest scatter width.
@@ -30,7 +41,7 @@ fn widths(placement: &PlacementResponse) -> (u32, f64, u32) {
     (widths().min().unwrap_or_default(), mean, widths().max().unwrap_or_default())
 }
 
-fn to_json(placement: &PlacementResponse) -> Value {
+fn to_json(placement: &PlacementResponse, racks: &RacksJson) -> Value {
     let (_, mean, _) = widths(placement);
     let scatter: Vec<Value> =
         placement.scatter.iter().map(|scatter| json!({"node": scatter.node, "width": scatter.width})).collect();
@@ -45,6 +56,8 @@ fn to_json(placement: &PlacementResponse) -> Value {
         "scatter_widths": scatter,
         "distinct_copysets": placement.distinct_copysets,
         "chance_of_loss": loss,
+        "racks": racks.racks,
+        "advice": racks.advice,
     })
 }
 
@@ -85,7 +98,7 @@ mod tests {
         let text = text(&placement);
         assert!(text.contains("scatter width      2.5  (a node shares partitions with 1 to 3 others)"), "{text}");
         assert!(text.contains("1             0 %\n2             0.1500 %\n3             50 %\n"), "{text}");
-        let json = to_json(&placement);
+        let json = to_json(&placement, &RacksJson::new(&Layout::default()));
         assert_eq!((&json["scatter_width"], &json["distinct_copysets"]), (&json!(2.5), &json!(2)));
         assert_eq!(json["chance_of_loss"][2], json!({"failed_nodes": 3, "chance": 0.5}));
     }

@@ -61,12 +61,12 @@ fn writes(health: &HealthResponse) -> String {
     }
     let text = if STOPPING_WRITES.into_iter().any(has) {
         "Some writes fail or wait."
-    } else if has("recovered_apart") {
-        "Writes go on, but in two clusters that give out the same offsets."
     } else if has("metadata_without_leader") && total == 0 {
         "Whether writes go on is unknown."
     } else if has("metadata_without_leader") {
-        "Writes go on, but topics can't be created or changed."
+        "Running producers go on, but new ones may not start, and topics can't be created or changed."
+    } else if has("recovered_apart") {
+        "Writes go on, but in two clusters that give out the same offsets."
     } else if under_replicated > 0 {
         "Writes go on; one more failure may stop them."
     } else {
@@ -145,7 +145,11 @@ mod tests {
             ("no_leader", 2, "Writes have stopped in 2 of 38 partitions."),
             ("disk_full", 0, "Some writes fail or wait."),
             ("metadata_not_loaded", 0, "Whether writes go on is unknown."),
-            ("metadata_without_leader", 0, "Writes go on, but topics can't be created or changed."),
+            (
+                "metadata_without_leader",
+                0,
+                "Running producers go on, but new ones may not start, and topics can't be created or changed.",
+            ),
             ("move_under_way", 0, "Writes go on."),
         ] {
             assert_eq!(writes(&health(&[(code, "n1")], without_leader, without_leader)), says);

@@ -31,6 +31,7 @@ use dlog_format::show::group::{GroupJson, GroupSummaryJson};
 use dlog_format::show::id::IdsJson;
 use dlog_format::show::kv::KeyWrittenJson;
 use dlog_format::show::node::NodeJson;
+use dlog_format::show::racks::RacksJson;
 use dlog_format::show::tier::TierJson;
 use dlog_format::show::topic::{OffsetsJson, PartitionJson, TopicJson, TopicSummaryJson};
 use utoipa::openapi::{
@@ -74,6 +75,10 @@ pub fn get_recent(call: Operation) -> Operation {
 pub fn get_moves(call: Operation) -> Operation {
     call.summary("Up to 200 partitions that are moving, and the nodes that still have to hand over")
         .returns::<MovesJson>()
+}
+
+pub fn get_racks(call: Operation) -> Operation {
+    call.summary("What the loss of each rack would stop").returns::<RacksJson>()
 }
 
 pub fn list_nodes(call: Operation) -> Operation {

@@ -2,10 +2,13 @@
 //! state.
 
 use super::watch;
+use crate::placement;
 use anyhow::Context;
 use dlog_client::v1::{ChangeNodeResponse, NodeChange, NodeChangeStep};
 use dlog_format::cli::ClientArgs;
 use dlog_format::exit::Exit;
+use dlog_format::racks::Layout;
+use dlog_format::show::racks::{warning_of_drain, warning_of_leaving};
 use dlog_format::{out, units};
 
 /// Flags of a change that is decided at once.
@@ -61,8 +64,13 @@ impl From<ChangeArgs> for LongArgs {
 pub async fn change(args: LongArgs, change: NodeChange) -> anyhow::Result<Exit> {
     let LongArgs { change: ChangeArgs { name, dry_run, client: client_args }, wait } = args;
     let client = client_args.connect().await?;
+    let warning = warning_of(change);
+    let before = if warning.is_some() { Some(Layout::ask(&client.admin()).await) } else { None };
     let answer = client.admin().change_node(&name, change, dry_run).await;
     let answer = answer.with_context(|| format!("can't {} node {name}", action(change)))?;
+    if let Some((warning, before)) = warning.zip(before) {
+        placement::warn(&before, |layout| warning(layout, &name));
+    }
     if dry_run {
         let lines: Vec<String> = answer.steps.iter().map(planned).collect();
         match lines.is_empty() {
@@ -83,6 +91,17 @@ pub async fn change(args: LongArgs, change: NodeChange) -> anyhow::Result<Exit> 
         watch::until_complete(&client, &client_args, &name, change, &answer.steps).await?;
     }
     Ok(Exit::Done)
+}
+
+type Warning = fn(&Layout, &str) -> Option<String>;
+
+/// `None` if the change can't make the loss of a rack worse. A node that is removed is lost already.
+fn warning_of(change: NodeChange) -> Option<Warning> {
+    match change {
+        NodeChange::Drain => Some(warning_of_drain),
+        NodeChange::Decommission => Some(warning_of_leaving),
+        NodeChange::Unspecified | NodeChange::Undrain | NodeChange::Recommission | NodeChange::Remove => None,
+    }
 }
 
 const fn action(change: NodeChange) -> &'static str {

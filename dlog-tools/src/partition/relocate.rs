@@ -1,12 +1,14 @@
 //! `dlog partition move`: moves the replicas of a partition to the nodes that are named.
 
 use super::transfer::place;
+use crate::placement;
 use crate::waiting::{Remaining, wait};
 use anyhow::Context;
 use dlog_client::v1::TopicDescription;
 use dlog_core::TopicName;
 use dlog_format::cli::{ClientArgs, similar};
 use dlog_format::exit::Exit;
+use dlog_format::racks::Layout;
 use dlog_format::{out, units};
 use std::collections::BTreeSet;
 
@@ -36,6 +38,12 @@ pub async fn relocate(args: MoveArgs) -> anyhow::Result<Exit> {
     let answer = client.admin().move_partition(topic, partition, &args.replicas, args.dry_run).await;
     let answer = similar::explain(&client.admin(), topic, answer).await;
     let answer = answer.with_context(|| format!("can't move {place}"))?;
+    placement::warn(&Layout::ask(&client.admin()).await, |layout| {
+        let was_stopped = layout.stopping(&answer.from);
+        let stopping = layout.stopping(&answer.to);
+        let loses = was_stopped.is_empty() && !stopping.is_empty();
+        loses.then(|| format!("on these nodes, the loss of rack {} would stop {place}", stopping.join(" or ")))
+    });
     let (from, to) = (set(&answer.from), set(&answer.to));
     let (before, after) = (answer.from.join(", "), answer.to.join(", "));
     if args.dry_run {

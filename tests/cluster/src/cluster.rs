@@ -90,8 +90,15 @@ impl Cluster {
     /// there; doesn't wait. Gives its place.
     #[track_caller]
     pub fn add(&mut self, dir: &Path) -> usize {
+        self.add_with(dir, &[])
+    }
+
+    /// As [`Cluster::add`], with further flags.
+    #[track_caller]
+    pub fn add_with(&mut self, dir: &Path, flags: &[&str]) -> usize {
         let mut options = NodeOptions::new(dir, &format!("n{}", self.nodes.len() + 1));
         options.flags = vec!["--join".to_string(), self.peers()];
+        options.flags.extend(flags.iter().map(|flag| (*flag).to_owned()));
         let mut node = Node::new(options);
         node.start();
         self.nodes.push(node);

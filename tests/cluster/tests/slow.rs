@@ -31,3 +31,4 @@ mod turnover;
 mod unread;
 mod upgrade;
 mod upgrade_settings;
+mod zones;

@@ -59,7 +59,7 @@ class Closed(InBrowser):
     def test_calls_have_the_rights_of_their_token_alone(self):
         record, viewers = {"value": "v"}, "viewer operator"
         for path, body, allowed in [
-            *((path, None, viewers) for path in ("health", "status", "nodes", "nodes/n1", "moves", "recent")),
+            *((path, None, viewers) for path in ("health", "status", "nodes", "nodes/n1", "moves", "racks", "recent")),
             *((path, None, viewers) for path in ("topics?recent", "topics/salaries", "topics/salaries/partitions")),
             ("topics/salaries/tier", None, viewers),
             ("groups?topic=salaries", None, viewers),

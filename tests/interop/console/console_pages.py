@@ -192,7 +192,7 @@ class Tour(InBrowser):
 
     def shop(self):
         """Three nodes with orders that keep coming, and a group that has stopped reading them."""
-        nodes = Nodes(3)
+        nodes = Nodes(3, lambda name: ("--rack", f"zone-{name[1]}"))
         self.addCleanup(nodes.stop)
         page, done = f"http://{nodes.addresses['n1']}/", threading.Event()
         for name, partitions in ("orders", 6), ("payments", 3), ("audit", 1):
@@ -232,9 +232,9 @@ class Tour(InBrowser):
         browser.expect('\n  "sum": 9007199254740993,', "trace = 7f2c")
         browser.look("records")
         self.see(f"{page}#/topics/nosuch", "missing", "there is no topic nosuch", "Show all topics")
-        self.see(f"{page}#/nodes", "nodes", "n3", "Drain")
+        self.see(f"{page}#/nodes", "nodes", "n3", "Drain", "Its loss stops", "zone-3", "nothing")
         browser.press("Drain")
-        browser.expect("n3 hands over")
+        browser.expect("n3 hands over", "Warning: while n3 is stopped, the loss of another rack would stop")
         browser.look("drain")
         self.assertEqual(call(f"{page}v1/nodes/n3")[1]["state"], "active", "so far it is a dry run")
         browser.press("Drain n3")

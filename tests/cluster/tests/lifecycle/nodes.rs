@@ -37,6 +37,11 @@ fn move_a_replica(life: &mut Life, topic: &Topic, partition: u32) {
         topic.name,
         replicas.join(",")
     ));
+    // Each node is a rack, and fewer than three replicas need all of theirs.
+    let placement = life.admin("placement -o json").ok().json();
+    let rack = placement["racks"].as_array().and_then(|all| all.iter().find(|rack| rack["rack"] == replicas[0]));
+    let stopped = rack.and_then(|rack| rack["topics"].as_array());
+    assert!(stopped.is_some_and(|topics| topics.contains(&topic.name.into())), "{placement}");
 }
 
 pub fn move_leader(life: &mut Life) {
