@@ -11,8 +11,8 @@
 - It reads the topic in the group CLIENT-readers, and prints `read PARTITION OFFSET` and `committed PARTITION NEXT`.
 - It copies the topic to copies-CLIENT in transactions, and prints `copied PARTITION` after each commit.
 
-Any other line is a failure. All timeouts are the library's defaults, but that of a transaction: it outlasts the waits
-at a paused node, since a transaction that times out fences its producer.
+Any other line is a failure. All timeouts are the library's defaults, but those of the copier's producer. Its transaction
+outlasts the waits at a paused node, since a transaction that times out fences its producer.
 """
 
 import functools
@@ -31,6 +31,9 @@ WRITE_EVERY = 0.1
 POLL_FOR = 0.2
 # The second is the usual default, which a transactional producer would raise to the first.
 TRANSACTION_TIMEOUTS = {"transaction.timeout.ms": 300_000, "socket.timeout.ms": 60_000}
+# librdkafka's issue 5511: once a group's old coordinator has left the metadata, send_offsets_to_transaction hangs until
+# any connection changes its state. This setting makes one close.
+AGAINST_HANGING_OFFSETS = {"connections.max.idle.ms": 10_000}
 READING = {"enable.auto.commit": False, "auto.offset.reset": "earliest"}
 
 
@@ -96,7 +99,8 @@ def retrying(call, *arguments):
 
 def copy(settings, topic, name, partitions):
     consumer = confluent_kafka.Consumer({**settings, **READING, "group.id": f"{name}-copiers"})
-    producer = confluent_kafka.Producer({**settings, **TRANSACTION_TIMEOUTS, "transactional.id": name})
+    transactional = {**TRANSACTION_TIMEOUTS, **AGAINST_HANGING_OFFSETS, "transactional.id": name}
+    producer = confluent_kafka.Producer({**settings, **transactional})
     retrying(producer.init_transactions)
     places = [TopicPartition(topic, partition) for partition in range(partitions)]
     consumer.assign(places)

@@ -32,9 +32,8 @@ const PROGRESS_WITHIN: Duration = Duration::from_secs(20);
 /// A paused node keeps its connections, so a client first waits for its own timeout.
 /// librdkafka's is the longest.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(62);
-/// librdkafka's copier can wait at its coordinator, then at an idle connection on which it asks for the new one,
-/// and then for a new connection to the group's old coordinator.
-const TIMEOUTS_IN_A_ROW: u32 = 3;
+/// A client has several connections to a node, and can wait at one after another.
+const TIMEOUTS_IN_A_ROW: u32 = 2;
 /// Nodes have reacted to a fault after this time. It ends once every client has got on after that.
 const REACTION_TIME: Duration = Duration::from_secs(8);
 
