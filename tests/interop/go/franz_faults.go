@@ -2,12 +2,14 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log"
 	"os"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -17,7 +19,14 @@ const writeEvery = 100 * time.Millisecond
 func (f franz) faults(topic, name string, partitions int64) {
 	go f.produceInTurn(topic, name, partitions)
 	go f.consumeAndCommit(topic, name)
-	f.copyInTransactions(topic, name)
+	for {
+		// A session ends once it has used up its retries at a paused node. An error that a node gave is a failure.
+		err := f.copyInTransactions(topic, name)
+		if refusal := (*kerr.Error)(nil); errors.As(err, &refusal) {
+			check(err)
+		}
+		log.Print("starting a new session: ", err)
+	}
 }
 
 func (f franz) produceInTurn(topic, name string, partitions int64) {
@@ -64,21 +73,28 @@ func (f franz) consumeAndCommit(topic, name string) {
 	}
 }
 
-func (f franz) copyInTransactions(topic, name string) {
+func (f franz) copyInTransactions(topic, name string) error {
 	session := must(kgo.NewGroupTransactSession(f.options(
 		kgo.ConsumeTopics(topic), kgo.ConsumerGroup(name+"-copiers"), kgo.TransactionalID(name),
 		kgo.TransactionTimeout(5*time.Minute), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 	)...))
+	defer session.Close()
 	for {
 		records := logErrors(session.PollFetches(context.Background()))
-		check(session.Begin())
+		if err := session.Begin(); err != nil {
+			return err
+		}
 		var copies []*kgo.Record
 		for _, found := range records {
 			copies = append(copies, &kgo.Record{Topic: "copies-" + name, Partition: found.Partition, Value: found.Value})
 		}
 		err := session.ProduceSync(context.Background(), copies...).FirstErr()
+		isCommitted, endErr := session.End(context.Background(), err == nil)
+		if endErr != nil {
+			return endErr
+		}
 		// The session returns to the committed offsets after an abort.
-		if !must(session.End(context.Background(), err == nil)) {
+		if !isCommitted {
 			log.Print("aborted: ", err)
 			continue
 		}
