@@ -11,8 +11,8 @@
 - It reads the topic in the group CLIENT-readers, and prints `read PARTITION OFFSET` and `committed PARTITION NEXT`.
 - It copies the topic to copies-CLIENT in transactions, and prints `copied PARTITION` after each commit.
 
-Any other line is a failure. All timeouts are the library's defaults, but those of the copier's producer. Its transaction
-outlasts the waits at a paused node, since a transaction that times out fences its producer.
+Any other line is a failure. All timeouts are the library's defaults, but those of the copier's producer. Its
+transaction outlasts the waits at a paused node, since a transaction that times out fences its producer.
 """
 
 import functools
