@@ -20,7 +20,7 @@ use crate::tokens::{self, Tokens};
 use dlog_core::{ErrorCode, ErrorDetail, NodeId, Offset, Outcome, PartitionIndex, Stage, TopicId, TopicName};
 use dlog_protocol::bearer::{Bearer, Password};
 use dlog_protocol::token::Token;
-use dlog_protocol::{ClusterId, Isolation, TopicRef, services, status, v1};
+use dlog_protocol::{ClusterId, Isolation, TopicRef, status, v1};
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::pin::Pin;
@@ -403,13 +403,9 @@ impl Client {
     ) -> Result<v1::MetadataResponse, Error> {
         let asked_at = Instant::now();
         let first = self.inner.turn.fetch_add(1, Ordering::Relaxed);
-        let answer = self
-            .any_node(first, "finding the cluster", deadline, Retry::Always, |connection, within| {
-                let request = self.timed_request(request.clone(), within);
-                async move { services::cluster_client(connection.channel).metadata(request).await }
-            })
-            .await
-            .map_err(Error::of_read)?;
+        let ask = |connection, within| self.ask_metadata(connection, &request, within);
+        let answer = self.any_node(first, "finding the cluster", deadline, Retry::Always, ask).await;
+        let answer = self.unless_cut_off(answer.map_err(Error::of_read)?, &request, deadline).await.metadata;
         self.view().learn(&answer, asked_at)?;
         Ok(answer)
     }

@@ -53,6 +53,7 @@ mod clock;
 mod connection;
 mod consumed;
 mod consumer;
+mod cut_off;
 mod deadline;
 mod direct;
 pub mod encryption;

@@ -55,6 +55,8 @@ pub(crate) struct View {
     pub(crate) id_source: Option<String>,
     /// Whether every known address has led to another cluster since this one last answered.
     pub(crate) is_replaced: bool,
+    /// When the client last found no other node than one that is cut off.
+    pub(crate) alone_at: Option<Instant>,
 }
 
 impl Topic {

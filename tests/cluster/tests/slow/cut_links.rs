@@ -195,6 +195,19 @@ fn a_node_that_is_cut_off_names_the_others() {
     dlog_at(alone, "topic create news").ok();
     let backup = turn.dir().join("backup");
     dlog_at(alone, "cluster backup --node n1").args([&backup]).ok();
+
+    // It still knows the deleted topic, and a client asks its second server for a topic's metadata.
+    dlog_at(&cluster.nodes[1], "topic delete orders --yes").ok();
+    dlog_at(&cluster.nodes[1], "topic create orders --partitions 4").ok();
+    let others = [1, 2].map(|node| cluster.nodes[node].options().client_address());
+    for (partition, servers) in [("0", [&others[0], &others[1]]), ("3", [&others[1], &others[0]])] {
+        let servers = format!("{},{},{}", servers[0], alone.options().client_address(), servers[1]);
+        Verb::new(&servers, ["produce", "orders", "-p", partition, "--timeout", "60s"]).stdin("new\n").ok();
+        assert_eq!(
+            Verb::new(&servers, ["consume", "orders", "-p", partition, "--timeout", "60s"]).ok().text(),
+            "new\n"
+        );
+    }
     hosts.heal();
     cluster.wait_healthy();
     cluster.finish();
