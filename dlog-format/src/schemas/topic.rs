@@ -31,6 +31,8 @@ pub struct SchemaTopic {
     known: Mutex<View>,
     /// When the last complete reading began, and its result. Whoever reads holds the lock.
     last_read: tokio::sync::Mutex<Option<(Instant, Result<View, RegistryError>)>>,
+    /// When the last successful reading ended. It can be looked at during the next one.
+    caught_up: Mutex<Option<Instant>>,
 }
 
 /// A state that only advances. A reading that has to start over fills another one.
@@ -52,7 +54,12 @@ type Extents = BTreeMap<u32, Range<Offset>>;
 
 impl SchemaTopic {
     pub(super) fn new(name: String) -> SchemaTopic {
-        SchemaTopic { name, known: Mutex::default(), last_read: tokio::sync::Mutex::default() }
+        SchemaTopic {
+            name,
+            known: Mutex::default(),
+            last_read: tokio::sync::Mutex::default(),
+            caught_up: Mutex::default(),
+        }
     }
 
     pub fn name(&self) -> &str {
@@ -62,6 +69,12 @@ impl SchemaTopic {
     /// What has been read so far.
     pub fn known(&self) -> View {
         self.known.lock().expect("no holder panics").clone()
+    }
+
+    /// What has been read so far, if a reading has succeeded within `age`.
+    pub fn recent(&self, age: Duration) -> Option<View> {
+        let caught_up = *self.caught_up.lock().expect("no holder panics");
+        caught_up.filter(|at| at.elapsed() <= age).map(|_| self.known())
     }
 
     /// Reads all that was acknowledged by now. A missing topic is empty. Callers that wait together
@@ -89,6 +102,7 @@ impl SchemaTopic {
             return Err(Cause::Other.error(format!("topic {} has over {} MiB of schemas", self.name, BYTES_MAX / MIB)));
         }
         *last_read = Some((began, Ok(view.clone())));
+        *self.caught_up.lock().expect("no holder panics") = Some(Instant::now());
         Ok(view)
     }
 

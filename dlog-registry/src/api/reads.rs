@@ -1,4 +1,5 @@
-//! The calls that change nothing. Each sees all changes that were answered before it.
+//! The calls that change nothing. Each sees all changes that were answered before it, except that a
+//! schema may be found by its id for a second after its permanent deletion.
 
 use super::request::{self, Call};
 use crate::candidate::{Candidate, Step};
@@ -17,6 +18,8 @@ use std::time::Duration;
 
 /// After this, a known id is served although the topic can't be read. Ids never change their schema.
 const OUTAGE_WAIT: Duration = Duration::from_secs(1);
+/// For this long after the topic was read, a known id is served without reading it again.
+const FRESH_FOR: Duration = Duration::from_secs(1);
 /// The most bytes of schemas in one list.
 const LIST_BYTES_MAX: usize = 32 * MIB;
 /// What a version takes in a list beside its text.
@@ -72,17 +75,37 @@ fn missing(id: &str) -> crate::Refusal {
     Code::NoSuchSchema.refusal(format!("there is no schema with the id {id:.60}"))
 }
 
-async fn identified(call: &Call<'_>, id: SchemaId) -> Result<Value> {
+/// A view in which to look for an id. An unknown one always makes it read the topic.
+async fn view_for(call: &Call<'_>, id: SchemaId) -> Result<View> {
+    let has_id = |view: &View| !holders(call, &view.state(), id).is_empty();
+    if let Some(recent) = call.registry.topic().recent(FRESH_FOR).filter(|view| is_settled(call, &view.state(), id)) {
+        return Ok(recent);
+    }
     let mut reading = std::pin::pin!(call.view());
     let read = tokio::time::timeout(OUTAGE_WAIT, &mut reading).await;
     let known = call.registry.topic().known();
-    let view = match read {
-        Ok(Ok(view)) => view,
-        Ok(Err(refusal)) if refusal.code != Code::Unavailable => return Err(refusal),
-        _ if !holders(call, &known.state(), id).is_empty() => known,
-        Ok(Err(refusal)) => return Err(refusal),
-        Err(_) => reading.await?,
+    match read {
+        Ok(Ok(view)) => Ok(view),
+        Ok(Err(refusal)) if refusal.code != Code::Unavailable => Err(refusal),
+        _ if has_id(&known) => Ok(known),
+        Ok(Err(refusal)) => Err(refusal),
+        Err(_) => reading.await,
+    }
+}
+
+/// Whether no new schema can change the answer for an id. Each context has its own ids, so one that is
+/// known only in another context, or under another subject, may just have been given again.
+fn is_settled(call: &Call<'_>, state: &State, id: SchemaId) -> bool {
+    let subject = call.subject(call.parameter("subject").unwrap_or_default());
+    let (context, name) = subject::split(&subject);
+    let is_meant = |it: &Arc<Registered>| {
+        subject::context_of(it) == context && (name.is_empty() || it.subject.as_ref() == Some(&subject))
     };
+    holders(call, state, id).iter().any(is_meant)
+}
+
+async fn identified(call: &Call<'_>, id: SchemaId) -> Result<Value> {
+    let view = view_for(call, id).await?;
     let found = holders(call, &view.state(), id);
     let first = found.first().ok_or_else(|| missing(&id.to_string()))?;
     if !call.registry.reader.are_alike(&view, &found).await? {

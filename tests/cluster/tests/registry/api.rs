@@ -159,8 +159,8 @@ fn no_deletion_frees_an_id_or_a_reference() {
     run(&cluster, "schema delete whole --permanent --yes");
     compact(&cluster);
     // This node has seen none of the tombstones.
-    idle.refuses("GET /schemas/ids/2", NONE, 40403, "no schema");
     idle.refuses("GET /config/whole", NONE, 40408, "of its own");
+    idle.refuses("GET /schemas/ids/2", NONE, 40403, "no schema");
     assert_eq!(idle.call("GET /subjects?deleted=true"), json!(["part"]));
     cluster.nodes[2].kill();
     cluster.restart(2);

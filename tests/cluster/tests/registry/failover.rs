@@ -1,12 +1,13 @@
 //! The registry while nodes race and die.
 
 use super::{Api, avro, record};
-use dlog_cluster_tests::{Cluster, Turn, wait};
+use dlog_cluster_tests::{Cluster, Node, Turn, wait};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
 
 const CLIENTS: usize = 8;
 const SCHEMAS: usize = 1_000;
@@ -88,4 +89,26 @@ fn without_a_majority_known_ids_are_served_and_nothing_is_called_missing() {
     assert_eq!(api.0.ask("GET /schemas/ids/2", "", "").json(503)["error_code"], 50301);
     cluster.restart(1);
     assert_eq!(api.register("t", &avro("B", &[])), 2);
+}
+
+#[test]
+fn a_known_id_needs_no_other_node_for_a_second() {
+    let turn = Turn::take("registry-recent");
+    let mut cluster = Cluster::start(&turn, 3);
+    let mut api = Api::of(&cluster.nodes[0]);
+    assert_eq!(api.register("a", &avro("A", &[])), 1);
+    // A lookup that asks the others waits a second for them. A slow machine may need several attempts.
+    wait::until("a lookup doesn't wait", wait::LONG, || {
+        api.call("GET /subjects");
+        cluster.nodes[1..].iter_mut().for_each(Node::pause);
+        let began = Instant::now();
+        assert_eq!(api.call("GET /schemas/ids/1")["schema"], record("A", &[]));
+        let took = began.elapsed();
+        cluster.nodes[1..].iter_mut().for_each(Node::resume);
+        (took < Duration::from_secs(1)).then_some(())
+    });
+    api.call("GET /subjects");
+    assert_eq!(Api::of(&cluster.nodes[1]).register("b", &avro("B", &[])), 2);
+    assert_eq!(api.call("GET /schemas/ids/2")["schema"], record("B", &[]), "a new id is found at once");
+    cluster.finish();
 }
