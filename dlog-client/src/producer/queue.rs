@@ -155,6 +155,8 @@ struct Way {
     number: u64,
     node: NodeId,
     open: bool,
+    /// The shortest time that an acknowledgement has taken.
+    fastest: Option<Duration>,
 }
 
 /// The queue of one partition. `W` identifies the caller that waits for a record.
@@ -286,7 +288,8 @@ impl<W> PartitionQueue<W> {
         // If the linger has passed and the batch still waits, only a response lets it be sent.
         let linger = linger.filter(|at| *at > now);
         let patience = if self.finding || self.way.is_none() { None } else { self.patience_ends() };
-        [self.next_deadline(now), linger, self.retry_at, patience].into_iter().flatten().min()
+        let spaced = self.queue.front().and_then(|_| self.spaced_at()).filter(|at| *at > now);
+        [self.next_deadline(now), linger, spaced, self.retry_at, patience].into_iter().flatten().min()
     }
 
     fn is_empty(&self) -> bool {
@@ -394,7 +397,7 @@ impl<W> PartitionQueue<W> {
             return;
         }
         self.recall();
-        self.way = Some(Way { number: found.link, node: found.node, open: true });
+        self.way = Some(Way { number: found.link, node: found.node, open: true, fastest: None });
         self.send_again(now);
     }
 

@@ -379,3 +379,38 @@ fn as_much_again_follows_a_batch_on_its_way() {
     assert_eq!([60, 59, 1].map(|cost| give(&mut queue, cost)), [0, 0, 1]);
     assert_eq!(give(&mut queue, 1000), 0, "two are on their way");
 }
+
+/// Sends a record each millisecond. Returns the longest delay after the start, and the number of batches.
+fn steady_stream(round_trip_ms: u64) -> (u64, u64) {
+    let options = PartitionQueueOptions { linger: Duration::ZERO, batch_bytes: 1 << 20, ..Model::new(1).queue.options };
+    let mut queue = PartitionQueue::new(PartitionQueueOptions { idempotent: true, stops: None, ..options });
+    let (mut flying, mut longest, mut batches) = (VecDeque::new(), 0, 0);
+    for ms in 0..5000 {
+        let now = MonotonicTime(1).plus(Duration::from_millis(ms));
+        let record = Record { timestamp: TimestampMs(1), ..Record::default() };
+        queue.push(now, QueuedRecord { record, cost: 1, deadline: now.plus(Duration::from_secs(9)), waiter: ms });
+        while let Some((_, attempt, count)) = flying.pop_front_if(|(due, _, _)| *due <= ms) {
+            queue.answered(now, attempt, Ok(Placed { first: Offset(1), last: Offset(count) }));
+        }
+        queue.turn(now, || true);
+        for output in queue.outputs() {
+            match output {
+                Output::Find(_) => queue.found(now, Ok(Found { link: 1, node: NodeId(1), id: Some(ProducerId(1)) })),
+                Output::Send(send) => {
+                    let count = BatchHeader::decode(&send.batch).expect("a batch").next_offset().0;
+                    flying.push_back((ms + round_trip_ms, send.attempt, count));
+                    batches += 1;
+                }
+                Output::Tell(pushed, _) if pushed > 1000 => longest = longest.max(ms - pushed),
+                _ => {}
+            }
+        }
+    }
+    (longest, batches)
+}
+
+#[test]
+fn only_a_long_link_gets_the_whole_window_of_small_batches() {
+    assert!((150..=180).contains(&steady_stream(150).0), "{:?}", steady_stream(150));
+    assert!(steady_stream(50).1 <= 2 * 5000 / 50 + 2, "{:?}", steady_stream(50));
+}

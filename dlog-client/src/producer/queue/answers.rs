@@ -4,6 +4,7 @@ use super::{Output, PartitionQueue, Placed, Refused, next_epoch};
 use crate::error::Error;
 use dlog_core::batch::stamp_producer;
 use dlog_core::{ErrorCode, MonotonicTime, NodeId, Outcome, ProducerSequence};
+use std::time::Duration;
 
 /// How often a batch may get a new epoch. If it needs more, a gap in the sequence isn't the cause
 /// of the errors.
@@ -18,7 +19,12 @@ impl<W> PartitionQueue<W> {
         };
         let Some(node) = self.way.map(|way| way.node) else { return };
         match result {
-            Ok(placed) => self.on_ack(at, placed),
+            Ok(placed) => {
+                if let Some((way, sent_at)) = self.way.as_mut().zip(self.in_flight_batches[at].sent_at) {
+                    way.fastest = Some(now.since(sent_at).min(way.fastest.unwrap_or(Duration::MAX)));
+                }
+                self.on_ack(at, placed);
+            }
             Err(refused) => self.on_error(now, at, node, refused),
         }
     }

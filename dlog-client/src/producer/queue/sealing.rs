@@ -8,6 +8,9 @@ use dlog_core::limits::PRODUCER_WINDOW_BATCHES;
 use dlog_core::{BatchBuilder, MonotonicTime, ProducerSequence};
 use std::time::Duration;
 
+/// If no acknowledgement is faster, the time goes to the network, and not to a busy leader.
+const FAR: Duration = Duration::from_millis(60);
+
 impl<W> PartitionQueue<W> {
     /// Seals and sends the batches that may be sent now.
     pub(super) fn fill(&mut self, now: MonotonicTime, mut may_send: impl FnMut() -> bool) {
@@ -37,7 +40,15 @@ impl<W> PartitionQueue<W> {
         let follows = lingered && self.in_flight_batches.len() < 2 && self.queued_bytes >= on_its_way;
         let waited = !self.options.linger.is_zero() && lingered;
         let flushes = self.settled_below() < self.flush_below;
-        follows || waited || flushes || self.closing || self.queued_bytes >= self.options.batch_bytes
+        let is_spaced = lingered && self.spaced_at().is_some_and(|at| at <= now);
+        follows || is_spaced || waited || flushes || self.closing || self.queued_bytes >= self.options.batch_bytes
+    }
+
+    /// When a small batch may follow the last one on a long link. The window is spread evenly over a
+    /// round trip, so a record waits for a fifth of one at most.
+    pub(super) fn spaced_at(&self) -> Option<MonotonicTime> {
+        let round_trip = self.way?.fastest.filter(|time| *time >= FAR)?;
+        Some(self.in_flight_batches.back()?.sent_at?.plus(round_trip / PRODUCER_WINDOW_BATCHES as u32))
     }
 
     /// Begins a new epoch with the next batch. Returns `false` if the queue needs a new producer id
