@@ -6,7 +6,22 @@
 //! durable panics the crate if it wins at once.
 
 use crate::raft_storage::RaftStorage;
+use crate::replica::repairing::PATIENCE;
 use raft::{Raft, StateRole};
+
+/// The ticks that are added to a drawn timeout (`replica/failover.rs`).
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Delays {
+    /// The time that is left to the voters that come first.
+    pub(crate) first: u32,
+    /// The time until a majority has answered.
+    pub(crate) round_trip: u32,
+}
+
+/// All timeouts are below this.
+pub(crate) fn ticks_max(election_ticks: usize) -> usize {
+    2 * election_ticks * PATIENCE as usize
+}
 
 /// One replica's election timeouts, in ticks.
 pub(crate) struct ElectionTimer {
@@ -16,13 +31,15 @@ pub(crate) struct ElectionTimer {
     drawn_for: Option<(u64, StateRole)>,
     /// The drawn timeout is multiplied by this.
     times: usize,
+    pub(crate) delays: Delays,
 }
 
 impl ElectionTimer {
     /// Timeouts in `ticks..2 * ticks`.
     pub(crate) fn new(seed: u64, ticks: u32) -> ElectionTimer {
         let ticks = ticks as usize;
-        ElectionTimer { random: fastrand::Rng::with_seed(seed), ticks, drawn: ticks, drawn_for: None, times: 1 }
+        let (random, delays) = (fastrand::Rng::with_seed(seed), Delays::default());
+        ElectionTimer { random, ticks, drawn: ticks, drawn_for: None, times: 1, delays }
     }
 
     /// Draws a new timeout if the term or role has changed, and sets it in the raft crate.
@@ -32,7 +49,9 @@ impl ElectionTimer {
             self.drawn_for = now;
             self.drawn = self.random.usize(self.ticks..2 * self.ticks);
         }
-        raft.set_randomized_election_timeout(self.drawn * self.times);
+        let votes = if raft.state == StateRole::Candidate { self.delays.round_trip } else { 0 };
+        let timeout = self.drawn * self.times + (self.delays.first + votes) as usize;
+        raft.set_randomized_election_timeout(timeout.min(ticks_max(self.ticks) - 1));
     }
 
     /// Multiplies all later timeouts by `times`. The check whether a leader was heard lately isn't

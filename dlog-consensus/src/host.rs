@@ -16,10 +16,12 @@ use crate::repair::FaultStatus;
 use crate::replica::Replica;
 use crate::replica::quiescence::Following;
 use crate::status::Status;
+use crate::topology::Topology;
 use bytes::Bytes;
 use dlog_core::write::Create;
 use dlog_core::{DiskState, LogId, LogIndex, MonotonicTime, NodeId, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// No deadline is set.
 const NEVER: u64 = u64::MAX;
@@ -166,6 +168,7 @@ pub struct Host {
     damaged: BTreeMap<ReplicaId, DamagedReplica>,
     random: fastrand::Rng,
     disk: DiskState,
+    topology: Arc<Topology>,
     scratch: Vec<Output>,
 }
 
@@ -181,6 +184,7 @@ impl Host {
             damaged: BTreeMap::new(),
             random: fastrand::Rng::with_seed(seed),
             disk: DiskState::default(),
+            topology: Arc::default(),
             scratch: Vec::new(),
         }
     }
@@ -194,6 +198,7 @@ impl Host {
     pub fn add(&mut self, mut replica: Replica) {
         self.damaged.remove(&replica.id());
         replica.set_disk(self.disk);
+        replica.set_topology(Arc::clone(&self.topology));
         if let Some(mut before) = self.replicas.insert(replica.id(), Slot::new(replica, &mut self.timers)) {
             before.clear_commit_notice(&mut self.timers);
         }
@@ -238,6 +243,7 @@ impl Host {
         let seed = self.draw_seed();
         let mut created = Replica::create(options, replica, log, create, seed, now, &mut self.scratch)?;
         created.set_disk(self.disk);
+        created.set_topology(Arc::clone(&self.topology));
         self.replicas.insert(replica, Slot::new(created, &mut self.timers));
         out.extend(self.scratch.drain(..).map(|output| (replica, output)));
         Ok(())
@@ -339,9 +345,19 @@ impl Host {
     /// Sets the state of the node's disk for every present and later replica.
     pub fn set_disk(&mut self, now: MonotonicTime, disk: DiskState, out: &mut HostOutputs) {
         self.disk = disk;
+        self.step_all(now, &Input::Disk(disk), out);
+    }
+
+    /// Sets the topology for every present and later replica.
+    pub fn set_topology(&mut self, now: MonotonicTime, topology: Arc<Topology>, out: &mut HostOutputs) {
+        self.topology = Arc::clone(&topology);
+        self.step_all(now, &Input::Topology(topology), out);
+    }
+
+    fn step_all(&mut self, now: MonotonicTime, input: &Input, out: &mut HostOutputs) {
         for (id, place) in &mut self.replicas {
             let withheld = place.withheld(self.timers.ticks);
-            place.step(now, withheld, Input::Disk(disk), &mut self.timers, &mut self.scratch);
+            place.step(now, withheld, input.clone(), &mut self.timers, &mut self.scratch);
             out.extend(self.scratch.drain(..).map(|output| (*id, output)));
         }
     }

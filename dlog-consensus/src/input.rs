@@ -5,12 +5,14 @@ use crate::chain::Chain;
 use crate::message::PeerMessage;
 use crate::output::{FetchId, Output, WriteId};
 use crate::state_image::StateImage;
+use crate::topology::Topology;
 use bytes::Bytes;
 use dlog_core::error::ErrorDetail;
 use dlog_core::transaction::{CheckId, InTransaction, Marker};
 use dlog_core::write::LogPoint;
 use dlog_core::{Acks, DiskState, Fault, Frame, LogIndex, Offset, Repaired, ReplicaId, RequestId, Term, TimestampMs};
 use dlog_replication::Intent;
+use std::sync::Arc;
 
 /// One event. The shell passes the events of a replica one at a time, in the order in which they
 /// happened.
@@ -181,6 +183,8 @@ pub enum Input {
     },
     /// The new state of the node's disk: its free space, and whether it answers.
     Disk(DiskState),
+    /// The node's new view of the other nodes.
+    Topology(Arc<Topology>),
     /// Send the commit index to followers that don't have it yet. [`crate::Host`] gives this input
     /// when it is due.
     SendCommitNotice,
@@ -225,7 +229,7 @@ pub struct Proposal {
     /// The bound of the log, according to the catalogue of this node.
     pub bound: SizeLimit,
     /// For a table: the hash of each record's key.
-    pub keys: Option<std::sync::Arc<[u32]>>,
+    pub keys: Option<Arc<[u32]>>,
     /// For a write with a condition.
     pub guard: Option<dlog_core::table::Guard>,
     /// For a [copy](dlog_core::copy): where the log must end. The batch then keeps its offsets.

@@ -110,6 +110,7 @@ pub mod replica_loader;
 pub mod snapshot;
 pub mod state_image;
 pub mod status;
+mod topology;
 mod transactions;
 
 pub use bound::{SizeLimit, Span};
@@ -131,4 +132,5 @@ pub use replica::held::retry as retry_transactional;
 pub use replica_loader::{ReplicaLoader, StateFound};
 pub use state_image::{StateImage, StateImageError};
 pub use status::{ChangeStatus, ChangeStep, PeerStatus, ProducerStatus, Status};
+pub use topology::Topology;
 pub use transactions::OpenTransaction;

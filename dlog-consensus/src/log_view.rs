@@ -23,6 +23,7 @@ pub(crate) struct LogView {
     term_starts: Vec<TermStart>,
     pinned: VecDeque<Frame>,
     pinned_bytes: usize,
+    largest_pinned: usize,
     /// The frames above the applied index that begin or end a transaction.
     boundaries: VecDeque<Boundary>,
     /// The bounds above the applied index.
@@ -44,6 +45,7 @@ impl LogView {
             term_starts: restored.term_starts.clone(),
             pinned: VecDeque::new(),
             pinned_bytes: 0,
+            largest_pinned: 0,
             boundaries: VecDeque::new(),
             bounds: Vec::new(),
             tally: None,
@@ -72,6 +74,11 @@ impl LogView {
 
     pub(crate) fn pinned_bytes(&self) -> usize {
         self.pinned_bytes
+    }
+
+    /// No pinned frame has a larger payload.
+    pub(crate) fn largest_pinned(&self) -> usize {
+        self.largest_pinned
     }
 
     /// The unapplied frames that begin or end a transaction, in order.
@@ -125,6 +132,7 @@ impl LogView {
 
     /// Pins a frame above the applied index. Frames must come in order.
     pub(crate) fn pin(&mut self, frame: Frame) {
+        self.largest_pinned = frame.payload.len().max(if self.pinned.is_empty() { 0 } else { self.largest_pinned });
         self.boundaries.extend(Boundary::of(&frame));
         if frame.kind == FrameKind::Bound {
             self.bounds.extend(SizeLimit::decode(&frame.payload).map(|bound| (frame.index, bound)));

@@ -1,7 +1,7 @@
 //! The options of a replica, and its bounds.
 
+use crate::election;
 use crate::error::LoadError;
-use crate::replica::repairing::PATIENCE;
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::{LogId, ReplicaId, Term, limits};
 use raft::{Config, ReadOnlyOption};
@@ -26,10 +26,8 @@ pub struct ReplicaOptions {
     pub election_ticks: u32,
     /// The most bytes of entries in one append message. A single larger entry is still sent.
     pub append_bytes_max: usize,
-    /// The most bytes of entries in flight to one peer.
+    /// No append is sent to a peer while this many bytes of entries are in flight to it.
     pub in_flight_bytes_max: usize,
-    /// The most bytes of a batch in this topic. It bounds how many appends may be in flight.
-    pub batch_bytes_max: usize,
     /// The most bytes of entries that aren't both committed and durable on the leader. Beyond this,
     /// producers get `overloaded`.
     pub uncommitted_bytes_max: usize,
@@ -60,7 +58,6 @@ impl Default for ReplicaOptions {
             election_ticks: 10,
             append_bytes_max: limits::APPEND_BYTES_MAX,
             in_flight_bytes_max: limits::IN_FLIGHT_BYTES_MAX,
-            batch_bytes_max: limits::BATCH_BYTES_DEFAULT,
             uncommitted_bytes_max: limits::UNCOMMITTED_BYTES_MAX,
             pinned_bytes_max: 2 * limits::UNCOMMITTED_BYTES_MAX,
             producers_max: limits::PRODUCERS_PER_PARTITION_MAX,
@@ -73,12 +70,13 @@ impl Default for ReplicaOptions {
 }
 
 impl ReplicaOptions {
-    /// The options of a production node. They differ from the default in two points. Heartbeats are
+    /// The options of a production node. They differ from the default in three points. Heartbeats are
     /// half as frequent, because they are most of a node's work when thousands of partitions are
-    /// idle. A new commit index waits 1 ms for the next append.
+    /// idle. A new commit index waits 1 ms for the next append. Appends are smaller, because on a full
+    /// link those of other logs wait behind each.
     pub fn of_node() -> ReplicaOptions {
-        let commit_notice_after = Duration::from_millis(1);
-        ReplicaOptions { heartbeat_ticks: 4, commit_notice_after, ..ReplicaOptions::default() }
+        let (commit_notice_after, append_bytes_max) = (Duration::from_millis(1), 256 * limits::KIB);
+        ReplicaOptions { heartbeat_ticks: 4, commit_notice_after, append_bytes_max, ..ReplicaOptions::default() }
     }
 
     /// Checks the settings, and that they don't contradict each other.
@@ -90,7 +88,7 @@ impl ReplicaOptions {
             (self.heartbeat_ticks >= 1, "heartbeat_ticks must be at least 1"),
             (self.election_ticks > 2 * self.heartbeat_ticks, "election_ticks must be more than two heartbeats"),
             ((1..=limits::APPEND_BYTES_MAX).contains(&self.append_bytes_max), "append_bytes_max is out of its range"),
-            (self.batch_bytes_max <= limits::BATCH_BYTES_MAX, "batch_bytes_max is more than a batch may have"),
+            (self.in_flight_bytes_max >= 1, "in_flight_bytes_max must be at least 1"),
             (self.uncommitted_bytes_max >= self.append_bytes_max, "uncommitted_bytes_max is less than one append"),
             (
                 self.pinned_bytes_max >= self.uncommitted_bytes_max,
@@ -108,15 +106,6 @@ impl ReplicaOptions {
         }
     }
 
-    /// The most appends in flight to one peer, so that their bytes stay within
-    /// `in_flight_bytes_max`. An append is at most as large as `append_bytes_max` or one batch,
-    /// whichever is larger. Large batches may take twice that, since a single append in flight would
-    /// slow the topic's small ones.
-    pub fn appends_in_flight_max(&self) -> usize {
-        let append = self.append_bytes_max.max(self.batch_bytes_max).clamp(1, limits::STANDARD_BATCH_BYTES_MAX);
-        (self.in_flight_bytes_max / append).clamp(1, limits::APPENDS_IN_FLIGHT_MAX)
-    }
-
     pub(crate) fn raft_config(&self, log: LogId, replica: ReplicaId, applied: u64) -> Result<Config, LoadError> {
         let options = |reason: String| LoadError::Options { replica, reason };
         self.validate().map_err(|reason| options(reason.to_owned()))?;
@@ -124,11 +113,15 @@ impl ReplicaOptions {
             id: replica.0,
             election_tick: self.election_ticks as usize,
             // Timeouts are drawn in `election.rs`, usually below twice the shortest.
-            max_election_tick: 2 * (self.election_ticks * PATIENCE) as usize,
+            max_election_tick: election::ticks_max(self.election_ticks as usize),
             heartbeat_tick: self.heartbeat_ticks as usize,
             applied,
             max_size_per_msg: self.append_bytes_max as u64,
-            max_inflight_msgs: self.appends_in_flight_max(),
+            // `ready/window.rs` changes this with the sizes of the appends.
+            max_inflight_msgs: self
+                .in_flight_bytes_max
+                .div_ceil(self.append_bytes_max)
+                .min(limits::APPENDS_IN_FLIGHT_MAX),
             check_quorum: true,
             pre_vote: true,
             read_only_option: match mutants::is(Mutant::LeaseRead) {
@@ -155,16 +148,6 @@ mod tests {
         assert_eq!(options.validate(), Ok(()));
         assert_eq!(ReplicaOptions::of_node().validate(), Ok(()));
         options.raft_config(LogId(1), ReplicaId::new(NodeId(1), 1), 0).expect("a valid configuration");
-    }
-
-    #[test]
-    fn appends_in_flight_are_bounded_by_bytes() {
-        let mut options = ReplicaOptions::default();
-        assert_eq!(options.appends_in_flight_max(), 15, "a batch may have a little more than 1 MiB");
-        options.batch_bytes_max = limits::BATCH_BYTES_MAX;
-        assert_eq!(options.appends_in_flight_max(), 2);
-        options.in_flight_bytes_max = 1;
-        assert_eq!(options.appends_in_flight_max(), 1);
     }
 
     #[test]

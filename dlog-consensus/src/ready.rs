@@ -25,8 +25,9 @@ mod configuring;
 mod hearing;
 mod notice;
 mod sending;
+mod window;
 
-use crate::election::ElectionTimer;
+use crate::election::{Delays, ElectionTimer};
 use crate::error::LoadError;
 use crate::log_view::LogView;
 use crate::membership::Membership;
@@ -43,6 +44,7 @@ use dlog_core::{DiskState, Frame, FrameKind, LogId, LogIndex, MonotonicTime, Off
 use raft::{Raft, RawNode, Ready, SnapshotStatus, StateRole};
 use raft_proto::eraftpb::{Entry, HardState};
 use std::collections::{BTreeMap, VecDeque};
+use window::Windows;
 
 /// A write that isn't durable yet.
 struct Outstanding {
@@ -80,6 +82,7 @@ pub(crate) struct Drained {
 pub(crate) struct Driver {
     raw: RawNode<RaftStorage>,
     election: ElectionTimer,
+    windows: Windows,
     replica: ReplicaId,
     log: LogId,
     /// The crate's membership, as dlog's type.
@@ -141,6 +144,7 @@ impl Driver {
         Ok(Driver {
             raw,
             election,
+            windows: Windows::new(options),
             replica,
             log,
             membership: membership.clone(),
@@ -223,6 +227,11 @@ impl Driver {
     /// Multiplies the election timeout by `times` from now on.
     pub(crate) fn put_off_elections(&mut self, times: u32) {
         self.election.put_off(times);
+    }
+
+    pub(crate) fn delay_elections(&mut self, delays: Delays) {
+        self.election.delays = delays;
+        self.election.settle(&mut self.raw.raft);
     }
 
     /// Calls the crate. Its `Ready` must be drained before the next input.
@@ -382,12 +391,19 @@ impl Driver {
     /// Takes everything that the crate has ready and turns it into outputs.
     pub(crate) fn drain(&mut self, now: MonotonicTime, out: &mut Vec<Output>) -> Drained {
         let mut drained = Drained::default();
-        while self.raw.has_ready() {
-            self.drain_one(now, &mut drained, out);
+        loop {
+            while self.raw.has_ready() {
+                self.drain_one(now, &mut drained, out);
+            }
+            if !self.is_leader() || !self.fit_windows() {
+                break;
+            }
+            self.fill_windows();
         }
         if self.is_leader() {
             self.ask_for_entries(out);
         } else {
+            self.windows.clear();
             self.storage_mut().drop_fetches();
         }
         self.offered = None;
@@ -426,6 +442,7 @@ impl Driver {
         }
         let log = self.log;
         for message in messages.into_iter().filter_map(|message| PeerMessage::from_raft(log, message)) {
+            self.windows.note_sent(&message);
             match message.kind {
                 MessageKind::Snapshot => drained.snapshots.push(message),
                 _ => self.send(leads, [message], out),

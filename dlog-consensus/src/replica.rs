@@ -7,6 +7,7 @@
 
 pub(crate) mod admission;
 pub(crate) mod applying;
+mod catching_up;
 pub(crate) mod change_step;
 pub(crate) mod changes;
 mod compacting;
@@ -47,6 +48,7 @@ use crate::ready::Driver;
 use crate::repair::Repair;
 use crate::replica_loader::ReplicaLoader;
 use crate::snapshot::Snapshot;
+use crate::topology::Topology;
 use changes::Changes;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::mutants::{self, Mutant};
@@ -134,6 +136,8 @@ pub struct Replica {
     listed: LogIndex,
     reads: Reads,
     peers: Peers,
+    topology: Arc<Topology>,
+    repeats: failover::Repeats,
     /// The progress that was reported last.
     progress: ReplicaProgress,
     /// Committed commands that the state machine doesn't have yet. They are passed on with the
@@ -203,6 +207,8 @@ impl Replica {
             log: restored.state.log,
             replica: restored.state.replica,
             peers: Peers::new(options.election_ticks, options.heartbeat_ticks),
+            topology: Arc::default(),
+            repeats: failover::Repeats::default(),
             retries: Retries::new(commit.max(as_of)),
             options,
             membership,
@@ -311,6 +317,7 @@ impl Replica {
             Input::StateTaken { index, state } => self.on_state_taken(index, state),
             Input::StateInstalled { index, result } => self.on_state_installed(index, result, out),
             Input::Disk(disk) => self.set_disk(disk),
+            Input::Topology(topology) => self.set_topology(topology),
             Input::HasReaders => self.driver.has_readers = true,
             Input::SendCommitNotice => self.driver.send_commit_notice(),
         }
@@ -341,7 +348,11 @@ impl Replica {
     fn settle(&mut self, now: MonotonicTime, out: &mut Vec<Output>) {
         let drained = self.driver.drain(now, out);
         self.note_role(out);
+        let has_new_members = drained.membership.is_some();
         let snapshots = self.apply(now, drained, out);
+        if has_new_members {
+            self.time_elections();
+        }
         self.send_snapshots(snapshots, out);
         self.ask_for_state(out);
         self.clip();
@@ -364,6 +375,7 @@ impl Replica {
         self.expire_snapshots();
         self.tick_states(out);
         self.watch_progress();
+        self.repeat_pre_vote();
         // A follower's timer stops while it writes: if it won an election with frames that aren't
         // durable, the crate would panic. A replica with a stuck disk couldn't lead anyway.
         let rests = self.driver.is_writing() || self.driver.disk.stuck || self.has_given_way();
@@ -411,6 +423,7 @@ impl Replica {
     fn step_message(&mut self, message: PeerMessage, snapshot: Option<Snapshot>) {
         let (from, term) = (message.from, message.term);
         let committed = (message.kind == MessageKind::HeartbeatResponse).then_some(message.commit);
+        self.driver.fit_window_to(&message);
         let mut message = message.into_raft();
         if let Some(snapshot) = snapshot {
             message.mut_snapshot().mut_metadata().set_conf_state(snapshot.membership.to_conf_state());
@@ -458,6 +471,9 @@ impl Replica {
                 self.sending.clear();
                 self.forget_states();
             }
+            if now.role == Role::Leader {
+                self.driver.await_far_voters();
+            }
             self.peers.reset();
             self.driver.peer_space.clear();
             self.changes.reset();
@@ -467,6 +483,10 @@ impl Replica {
             let text = "the leader changed while the read waited; ask again";
             let error = ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Replication, text);
             self.reads.fail_unconfirmed(&error, out);
+            // Without a leader, the turns after the last one still hold.
+            if now.leader.is_some() {
+                self.time_elections();
+            }
         }
         out.push(Output::Role(now));
     }

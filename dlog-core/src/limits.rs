@@ -156,9 +156,9 @@ pub const COMPACTION_SPANS_MAX: usize = 256;
 /// Bytes of entries in one Raft append, beyond its first. Larger appends need fewer messages, and
 /// smaller ones delay other partitions less.
 pub const APPEND_BYTES_MAX: usize = MIB;
-/// Raft appends in flight to one peer for one partition. With batches of 256 KiB and a round trip
-/// of 50 ms, this allows 100 MB/s.
-pub const APPENDS_IN_FLIGHT_MAX: usize = 32;
+/// Raft appends in flight to one peer for one partition, however small they are. With a round trip
+/// of 400 ms, this allows 2,500 a second. Further entries share appends.
+pub const APPENDS_IN_FLIGHT_MAX: usize = 1024;
 /// Bytes of entries in flight to one peer for one partition. A leader may hold this much in memory
 /// for a slow follower.
 pub const IN_FLIGHT_BYTES_MAX: usize = 16 * MIB;

@@ -3,7 +3,7 @@
 use super::errors::KafkaError;
 use dlog_core::TopicName;
 use dlog_replication::catalogue::TopicInfo;
-use dlog_replication::settings::{MIN_IN_SYNC, SETTINGS, Setting, SettingError, Values};
+use dlog_replication::settings::{LEADER_RACKS, MIN_IN_SYNC, SETTINGS, Setting, SettingError, Values};
 use dlog_replication::{Catalogue, TopicSettings};
 use kafka_protocol::ResponseError;
 
@@ -108,7 +108,9 @@ pub fn of_topic(catalogue: &Catalogue, info: &TopicInfo) -> Vec<Config> {
 
 /// The settings that only dlog has. They are shown only to a client that names them, such as a mirror.
 pub fn only_of_dlog(catalogue: &Catalogue, info: &TopicInfo) -> Vec<Config> {
-    configs(catalogue, info, SETTINGS.iter().filter(|setting| !setting.is_of_kafka() && !setting.is_of_mirror()))
+    // Without a value, `leader.racks` follows the cluster's, so it has no default to show.
+    let is_shown = |setting: &&Setting| !setting.is_of_mirror() && setting.name != LEADER_RACKS;
+    configs(catalogue, info, SETTINGS.iter().filter(|setting| !setting.is_of_kafka()).filter(is_shown))
 }
 
 fn configs(catalogue: &Catalogue, info: &TopicInfo, settings: impl Iterator<Item = &'static Setting>) -> Vec<Config> {
@@ -155,7 +157,7 @@ pub fn kind_of(setting: &Setting) -> Kind {
         Values::Ratio(_) => Kind::Double,
         Values::Switch(_) => Kind::Boolean,
         Values::Word(_) | Values::Text(_) => Kind::Text,
-        Values::Policy | Values::Replicas => Kind::List,
+        Values::Policy | Values::Replicas | Values::Racks => Kind::List,
     }
 }
 

@@ -145,7 +145,7 @@ async fn look(broker: &Broker, topics: &[TopicPartitions], election_type: i8) ->
     let replication = broker.metadata.replication(&catalogue, &infos).await;
     let asked = topics.iter().flat_map(|asked| asked.partitions.iter().map(move |index| (&asked.topic, *index)));
     let elections = asked.map(|(topic, index)| match find_partition(&catalogue, topic, index) {
-        Ok((_, partition)) => Election::of(&catalogue, &replication.of(partition), election_type),
+        Ok((_, partition)) => Election::of(&catalogue, &replication.of(&catalogue, partition), election_type),
         Err(_) => Election::Unknown,
     });
     elections.collect()

@@ -215,7 +215,7 @@ pub fn topic_message(
 ) -> MetadataResponseTopic {
     let brokers = |nodes: Vec<NodeId>| nodes.into_iter().map(broker_id).collect();
     let partitions = catalogue.partitions_of(info.topic).map(|partition| {
-        let state = replication.of(partition);
+        let state = replication.of(catalogue, partition);
         let message = MetadataResponsePartition::default()
             .with_partition_index(partition.index.0 as i32)
             .with_replica_nodes(brokers(state.replicas))

@@ -95,7 +95,7 @@ fn check<'a>(
     let replicas = catalogue.replicas_wanted(topic) as usize;
     let alter = |to: usize| text::command("dlog topic alter", &[topic.name.as_str()], &format!("--replicas {to}"));
     let Some(brokers) = &asked.replicas else {
-        if ongoing(partition).is_none() {
+        if ongoing(catalogue, partition).is_none() {
             return refused(ResponseError::NoReassignmentInProgress, "the partition isn't being moved".into());
         }
         // The planner would only begin again.
@@ -149,7 +149,8 @@ pub fn list(broker: &Broker, request: ListPartitionReassignmentsRequest) -> List
     }
     let catalogue = broker.context().catalogue();
     let topic = |name: &str, indexes: Option<BTreeSet<i32>>| {
-        let moves = catalogue.partitions_of(catalogue.topic_by_name(name)?.topic).filter_map(ongoing);
+        let moves =
+            catalogue.partitions_of(catalogue.topic_by_name(name)?.topic).filter_map(|it| ongoing(&catalogue, it));
         let moves: Vec<_> =
             moves.filter(|one| indexes.as_ref().is_none_or(|asked| asked.contains(&one.partition_index))).collect();
         let name = StrBytes::from_string(name.to_owned()).into();
@@ -165,11 +166,11 @@ pub fn list(broker: &Broker, request: ListPartitionReassignmentsRequest) -> List
 }
 
 /// The move of a partition, if it gains or loses a node.
-fn ongoing(partition: &PartitionInfo) -> Option<OngoingPartitionReassignment> {
+fn ongoing(catalogue: &Catalogue, partition: &PartitionInfo) -> Option<OngoingPartitionReassignment> {
     if partition.is_confirmed() {
         return None;
     }
-    let nodes = replica_nodes(partition);
+    let nodes = replica_nodes(catalogue, partition);
     let is_old = |node: NodeId| partition.confirmed.iter().any(|replica| replica.node() == node);
     let adding: Vec<BrokerId> = nodes.iter().copied().filter(|node| !is_old(*node)).map(broker_id).collect();
     let removing: Vec<BrokerId> = nodes[partition.intended.len()..].iter().copied().map(broker_id).collect();
@@ -205,7 +206,7 @@ mod tests {
 
         let new = NodeId(old.0 % 3 + 1);
         apply(&mut known, set(new));
-        let listed = ongoing(&partition(&known)).expect("it moves");
+        let listed = ongoing(&known, &partition(&known)).expect("it moves");
         let (from, to) = (broker_id(old), broker_id(new));
         assert_eq!(
             [listed.replicas, listed.adding_replicas, listed.removing_replicas],
@@ -214,7 +215,7 @@ mod tests {
         assert_eq!(cancelled(&known), Ok(vec![old]));
 
         apply(&mut known, set(old));
-        assert_eq!(ongoing(&partition(&known)), None);
+        assert_eq!(ongoing(&known, &partition(&known)), None);
     }
 
     #[test]

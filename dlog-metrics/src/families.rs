@@ -107,6 +107,9 @@ families! {
     ADMITTED = Gauge "dlog_shard_admitted_bytes", "Bytes of producers' batches between admission and reply.";
     RECEIVED = Gauge "dlog_shard_received_bytes", "Bytes of peers' entries that are not durable here yet.";
     PEER_QUEUE = Gauge "dlog_peer_queue_bytes", "Bytes that wait to be sent to another node.";
+    PEER_ROUND_TRIP = Gauge "dlog_peer_round_trip_seconds", "The shortest of the last three round trips to a connected node.";
+    PEER_SENT = Counter "dlog_peer_sent_bytes", "Bytes of replication sent to another node.";
+    PEER_RECEIVED = Counter "dlog_peer_received_bytes", "Bytes of replication received from another node.";
 
     APPEND = Histogram "dlog_append_duration_seconds", "Time from a shard's write request until the write is durable on this node, including queueing.";
     SYNC = Histogram "dlog_journal_sync_duration_seconds", "Time to write and fdatasync one journal group.";

@@ -36,6 +36,7 @@ pub mod tier_watch;
 pub mod tiering;
 pub mod timers;
 pub mod tokens;
+pub mod topology;
 pub mod transactions;
 pub mod unread;
 pub mod upgrade;

@@ -142,9 +142,9 @@ impl Starting {
             shards: threads.handles(),
             replicas,
             catalogue: catalogue.clone(),
+            links: peers.links(),
             peers,
             presence: Arc::default(),
-            links: Arc::default(),
             running_since: std::time::Instant::now(),
             registered: registered.clone(),
             auth,
@@ -290,7 +290,7 @@ async fn start_engine(
 }
 
 /// Starts the background tasks for leaders, voters, replicas, the clock and the log.
-fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 25] {
+fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 26] {
     [
         tokio::spawn(auth_rules::follow_catalogue(Arc::clone(context))),
         tokio::spawn(Arc::clone(&context.auth).follow_provider()),
@@ -305,6 +305,7 @@ fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 25] {
         tokio::spawn(ages::keep_asking(Arc::clone(context))),
         tokio::spawn(links::keep_probing(Arc::clone(context))),
         tokio::spawn(crate::cluster::connectivity::keep_watching(Arc::clone(context))),
+        tokio::spawn(crate::cluster::topology::keep_telling(Arc::clone(context))),
         tokio::spawn(crate::api::admin::keep_producer_ids(Arc::clone(context))),
         tokio::spawn(lost_nodes::keep_probing(Arc::clone(context))),
         tokio::spawn(lag::keep_measuring(Arc::clone(context))),

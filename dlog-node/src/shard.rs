@@ -26,6 +26,7 @@ mod stalls;
 pub mod start;
 pub mod sync_times;
 pub mod synced;
+pub mod throttle;
 
 use disk_health::DiskHealth;
 use dlog_core::ReplicaId;

@@ -35,6 +35,10 @@ const LENGTH_BYTES: usize = 4;
 /// Bytes that a reader allocates for the next message, and the largest buffer that a writer keeps
 /// after an empty message.
 const BUFFER_BYTES: usize = 64 << 10;
+/// The most bytes that wait unsent in a socket. Only what is still in the node's queue can be passed by
+/// a small append, and on a full link the kernel would take megabytes. Bytes in flight don't count.
+#[cfg(target_os = "linux")]
+const UNSENT_BYTES_MAX: u32 = 64 << 10;
 
 /// The incoming direction of a connection.
 pub type ReadHalf = Box<dyn AsyncRead + Send + Unpin>;
@@ -50,6 +54,9 @@ pub type Halves = (MessageReader<ReadHalf>, MessageWriter<WriteHalf>);
 pub async fn begin(wire: impl Into<Wire>) -> io::Result<Halves> {
     let mut wire = wire.into();
     wire.tcp().set_nodelay(true)?;
+    // Some sandboxes lack the option, and the stream works without it.
+    #[cfg(target_os = "linux")]
+    let _ = socket2::SockRef::from(wire.tcp()).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
     wire.write_all(&PREFACE).await?;
     wire.flush().await?;
     Ok(halves(wire))
@@ -75,12 +82,18 @@ pub fn halves(wire: Wire) -> Halves {
 pub struct MessageWriter<W> {
     stream: W,
     buffer: Vec<u8>,
+    count: u64,
 }
 
 impl<W: AsyncWrite + Unpin> MessageWriter<W> {
     /// Use it after the preface of the connection.
     pub fn new(stream: W) -> MessageWriter<W> {
-        MessageWriter { stream, buffer: Vec::new() }
+        MessageWriter { stream, buffer: Vec::new(), count: 0 }
+    }
+
+    /// The bytes that were sent since the last call.
+    pub fn take_count(&mut self) -> u64 {
+        std::mem::take(&mut self.count)
     }
 
     /// Sends one message. Returns once the operating system has accepted all of its bytes. If the
@@ -104,6 +117,7 @@ impl<W: AsyncWrite + Unpin> MessageWriter<W> {
         self.stream.write_all(&self.buffer).await?;
         // TLS keeps what the system didn't take at once; it must not wait for the next message.
         self.stream.flush().await?;
+        self.count += self.buffer.len() as u64;
         if bytes == 0 && self.buffer.capacity() > BUFFER_BYTES {
             self.buffer = Vec::new();
         }
@@ -125,6 +139,7 @@ pub struct MessageReader<R> {
     lengths: LengthDelimitedCodec,
     buffer: BytesMut,
     silence_max: Duration,
+    count: u64,
 }
 
 impl<R: AsyncRead + Unpin> MessageReader<R> {
@@ -134,7 +149,12 @@ impl<R: AsyncRead + Unpin> MessageReader<R> {
             .length_field_length(LENGTH_BYTES)
             .max_frame_length(GRPC_MESSAGE_BYTES_MAX)
             .new_codec();
-        MessageReader { stream, lengths, buffer: BytesMut::new(), silence_max: SILENCE_MAX }
+        MessageReader { stream, lengths, buffer: BytesMut::new(), silence_max: SILENCE_MAX, count: 0 }
+    }
+
+    /// The bytes that have arrived since the last call.
+    pub fn take_count(&mut self) -> u64 {
+        std::mem::take(&mut self.count)
     }
 
     /// The next message; `None` once the other side has ended the connection. The future may be
@@ -158,6 +178,7 @@ impl<R: AsyncRead + Unpin> MessageReader<R> {
                 let text = format!("the other side has said nothing for {:?}", self.silence_max);
                 io::Error::new(io::ErrorKind::TimedOut, text)
             })??;
+            self.count += read as u64;
             if read == 0 {
                 return match self.buffer.is_empty() {
                     true => Ok(None),

@@ -37,6 +37,7 @@ use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio_rustls::{LazyConfigAcceptor, TlsConnector};
 use tonic::codegen::Service;
@@ -145,7 +146,11 @@ impl TlsClient {
     /// Those of the connection; [`io::ErrorKind::InvalidData`] if the node's certificate isn't from
     /// this CA, or is revoked.
     pub async fn connect(&self, address: &str) -> io::Result<Wire> {
-        let stream = names::connect(address).await?;
+        self.connect_within(address, Duration::MAX).await
+    }
+
+    async fn connect_within(&self, address: &str, accept_timeout: Duration) -> io::Result<Wire> {
+        let stream = accepted(address, accept_timeout).await?;
         let name = ServerName::try_from(NODE_NAME).expect("a valid name");
         match TlsConnector::from(Arc::clone(&self.config)).connect(name, stream).await {
             Ok(stream) => {
@@ -158,7 +163,9 @@ impl TlsClient {
                     false => Ok(wire),
                 }
             }
-            Err(error) if self.falls_back && knows_no_tls(&error) => names::connect(address).await.map(Wire::Plain),
+            Err(error) if self.falls_back && knows_no_tls(&error) => {
+                accepted(address, accept_timeout).await.map(Wire::Plain)
+            }
             Err(error) => Err(explained(address, &error)),
         }
     }
@@ -208,19 +215,36 @@ fn knows_no_tls(error: &io::Error) -> bool {
     }
 }
 
-/// Connects to a node. The connection is unencrypted without `tls`.
+/// A slow lookup goes on after the timeout, so that a later attempt has its result.
+async fn accepted(address: &str, timeout: Duration) -> io::Result<tokio::net::TcpStream> {
+    let timed_out = |_| io::Error::new(io::ErrorKind::TimedOut, "the connection timed out");
+    tokio::time::timeout(timeout, names::connect(address)).await.map_err(timed_out)?
+}
+
+/// Connects to a node. The connection is unencrypted without `tls`. The timeout doesn't cover the
+/// handshake of TLS, so it can be short and still allow for a far node.
 ///
 /// # Errors
 /// As [`TlsClient::connect`].
-pub async fn open(address: &str, tls: Option<&TlsClient>) -> io::Result<Wire> {
+pub async fn open(address: &str, tls: Option<&TlsClient>, accept_timeout: Duration) -> io::Result<Wire> {
     match tls {
-        Some(tls) => tls.connect(address).await,
-        None => names::connect(address).await.map(Wire::Plain),
+        Some(tls) => tls.connect_within(address, accept_timeout).await,
+        None => accepted(address, accept_timeout).await.map(Wire::Plain),
     }
 }
 
 /// Takes the place of tonic's own connector, which looks names up by itself.
-struct Connector(Option<TlsClient>);
+pub struct Connector {
+    tls: Option<TlsClient>,
+    accept_timeout: Duration,
+}
+
+impl Connector {
+    /// It connects as [`open`] does.
+    pub fn new(tls: Option<&TlsClient>, accept_timeout: Duration) -> Connector {
+        Connector { tls: tls.cloned(), accept_timeout }
+    }
+}
 
 impl Service<Uri> for Connector {
     type Response = TokioIo<Wire>;
@@ -232,17 +256,17 @@ impl Service<Uri> for Connector {
     }
 
     fn call(&mut self, uri: Uri) -> Self::Future {
-        let tls = self.0.clone();
+        let (tls, accept_timeout) = (self.tls.clone(), self.accept_timeout);
         Box::pin(async move {
             let address = format!("{}:{}", uri.host().unwrap_or_default(), uri.port_u16().unwrap_or(80));
-            open(&address, tls.as_ref()).await.map(TokioIo::new)
+            open(&address, tls.as_ref(), accept_timeout).await.map(TokioIo::new)
         })
     }
 }
 
 /// A connection for gRPC that is opened on first use. It is unencrypted without `tls`.
 pub fn connect_lazy(endpoint: &Endpoint, tls: Option<&TlsClient>) -> Channel {
-    endpoint.connect_with_connector_lazy(Connector(tls.cloned()))
+    endpoint.connect_with_connector_lazy(Connector::new(tls, Duration::MAX))
 }
 
 /// Opens a connection for gRPC. It is unencrypted without `tls`.
@@ -250,7 +274,7 @@ pub fn connect_lazy(endpoint: &Endpoint, tls: Option<&TlsClient>) -> Channel {
 /// # Errors
 /// Those of the connection.
 pub async fn connect(endpoint: &Endpoint, tls: Option<&TlsClient>) -> Result<Channel, tonic::transport::Error> {
-    endpoint.connect_with_connector(Connector(tls.cloned())).await
+    endpoint.connect_with_connector(Connector::new(tls, Duration::MAX)).await
 }
 
 /// Accepts TLS connections with a node's certificate. A caller may show a certificate of the same

@@ -72,6 +72,7 @@
 //! - a note on every topic that a restore creates: [`CopyInfo`](crate::catalogue::CopyInfo)
 //! - the settings of topics and queues that Kafka 4.4 has added
 //! - copysets with the best spread over racks, and the moves that get there
+//! - the setting `leader.racks`, and [`ReplicationSettings`](crate::settings::replication::ReplicationSettings)
 
 use crate::command::CommandBody;
 use crate::settings::level_of;
@@ -158,7 +159,7 @@ pub const LEVEL_OF_MIRRORED_PROTECTION: u32 = 8;
 pub const LEVEL_OF_RESTORE_NOTES: u32 = 9;
 /// The level from which topics and queues store the settings that Kafka 4.4 has added.
 pub const LEVEL_OF_KAFKA_4_4: u32 = 9;
-/// The level from which every log gets the best spread over racks.
+/// The level from which every log gets the best spread over racks, and leaders can prefer some.
 pub const LEVEL_OF_RACKS: u32 = 9;
 
 impl CommandBody {
@@ -183,6 +184,7 @@ impl CommandBody {
             CommandBody::SetTierStore(_) => LEVEL_OF_TIERING,
             CommandBody::NoteCopies(_) => LEVEL_OF_COPY_NOTES,
             CommandBody::SetGroupSession(_) => LEVEL_OF_GROUP_SESSIONS,
+            CommandBody::SetTopicDefaults(set) if set.replication.is_some() => LEVEL_OF_RACKS,
             CommandBody::SetTopicDefaults(set) => {
                 let least = if set.expirations.is_some() { LEVEL_OF_EXPIRATIONS } else { LEVEL_OF_TOPIC_DEFAULTS };
                 least.max(level_of(Some(&set.settings), &set.removed))

@@ -21,6 +21,7 @@ pub mod connectivity;
 pub mod copyset;
 pub mod health;
 pub mod intent;
+pub mod leader_racks;
 pub mod leadership;
 pub mod level;
 pub mod links;

@@ -9,6 +9,7 @@
 
 use crate::catalogue::{Catalogue, PartitionInfo, TopicInfo};
 use crate::intent::Intent;
+use crate::leadership;
 use crate::settings::TopicSettings;
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::{LogId, LogIndex, LogKind, NodeId, PartitionIndex, ReplicaId, Term, TopicId};
@@ -121,7 +122,7 @@ pub fn plan(
             Some(_) => actions.push(LocalAction::Configure { replica, settings: topic.settings.clone() }),
             None if tombstones.contains(&replica) => {}
             None => {
-                actions.push(LocalAction::Start(start(replica, partition, topic)));
+                actions.push(LocalAction::Start(start(catalogue, replica, partition, topic)));
                 let intent = Intent::of(catalogue, partition.log);
                 actions.extend(intent.map(|intent| LocalAction::Intend { replica, intent }));
             }
@@ -151,7 +152,7 @@ fn tell(catalogue: &Catalogue, local: &LocalReplica) -> Option<LocalAction> {
     Some(LocalAction::Intend { replica: local.replica, intent })
 }
 
-fn start(replica: ReplicaId, partition: &PartitionInfo, topic: &TopicInfo) -> StartReplica {
+fn start(catalogue: &Catalogue, replica: ReplicaId, partition: &PartitionInfo, topic: &TopicInfo) -> StartReplica {
     StartReplica {
         replica,
         log: partition.log,
@@ -161,7 +162,7 @@ fn start(replica: ReplicaId, partition: &PartitionInfo, topic: &TopicInfo) -> St
         created: if partition.added_at > LogIndex::ZERO { partition.added_at } else { topic.created_at },
         intent: partition.intent,
         first_term: partition.first_term,
-        preferred: partition.preferred == replica,
+        preferred: leadership::preferred(catalogue, partition) == replica,
         settings: topic.settings.clone(),
     }
 }

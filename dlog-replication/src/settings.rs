@@ -9,6 +9,7 @@ pub mod expirations;
 mod inherited;
 mod mirrors;
 mod policy;
+pub mod replication;
 mod stored;
 mod table;
 mod values;
@@ -18,6 +19,7 @@ pub use policy::CleanupPolicy;
 pub use stored::TopicSettings;
 pub(crate) use stored::level_of;
 pub use table::{SETTINGS, Setting};
+pub(crate) use values::EMPTY_LIST;
 pub use values::Values;
 
 use crate::outcome::shown;
@@ -33,6 +35,8 @@ pub const REMOTE_STORAGE: &str = "remote.storage.enable";
 
 /// The setting that keeps a topic and its records from being deleted by mistake.
 pub const PROTECTED: &str = "protected";
+/// The setting that names the racks in which leaders should be.
+pub const LEADER_RACKS: &str = "leader.racks";
 
 /// A change of settings: some get values, others get their defaults again. All others stay as they
 /// are.
@@ -176,9 +180,10 @@ impl TopicSettings {
     /// of this level doesn't know.
     pub fn listed(&self, level: u32) -> BTreeMap<String, String> {
         let is_listed = |setting: &&Setting| {
-            // Version 0.5 lists no default of these two, and all nodes must answer alike.
-            let has_default =
-                setting.ignored.is_none() && !setting.marks_kind() && ![COMPRESSION, PROTECTED].contains(&setting.name);
+            // Version 0.5 lists no default of the first two, and all nodes must answer alike. Without a
+            // value for the third, a topic follows the cluster's.
+            let is_named = [COMPRESSION, PROTECTED, LEADER_RACKS].contains(&setting.name);
+            let has_default = setting.ignored.is_none() && !setting.marks_kind() && !is_named;
             // By this one a mirror knows that the cluster takes it, and what a topic has inherited.
             let is_offered = setting.name == dlog_core::copy::PROTECTED && self.mirrors().is_some();
             self.own(setting).is_some() || ((has_default || is_offered) && setting.level() <= level.max(3))
@@ -287,6 +292,11 @@ impl TopicSettings {
 
     pub fn is_protected(&self) -> bool {
         self.text(PROTECTED) == Some("true")
+    }
+
+    /// The normal text of `leader.racks`; `None` if the cluster's value holds.
+    pub fn leader_racks(&self) -> Option<&str> {
+        self.text(LEADER_RACKS)
     }
 
     /// Whether retention may delete records that it kept with the settings `before`. A promotion alone

@@ -40,6 +40,12 @@ impl<T> FairQueue<T> {
         self.pop_of(log)
     }
 
+    /// The item that [`FairQueue::pop`] would take.
+    pub fn peek(&self) -> Option<&T> {
+        let (_, log) = self.heads.first()?;
+        self.logs.get(log)?.front().map(|(_, item)| item)
+    }
+
     /// Takes a log's next item before its turn. Its later items don't move up.
     pub fn pop_of(&mut self, log: LogId) -> Option<T> {
         let items = self.logs.get_mut(&log)?;

@@ -209,6 +209,12 @@ impl<C> Replicator<C> {
         self.host.set_disk(now, disk, &mut self.outputs);
     }
 
+    /// Sets how far away the other nodes are, and which should lead.
+    pub fn set_topology(&mut self, now: MonotonicTime, topology: std::sync::Arc<dlog_consensus::Topology>) {
+        self.pass_proposals(now);
+        self.host.set_topology(now, topology, &mut self.outputs);
+    }
+
     /// Handles a journal group that has become durable.
     pub fn committed(
         &mut self,

@@ -58,7 +58,7 @@ pub struct CreateArgs {
     replicas: Option<u32>,
     /// Topic setting; can be repeated. Keys: retention.bytes, retention.ms (counted from when a
     /// record was appended), retention.discard, segment.bytes, segment.ms, max.batch.bytes,
-    /// timestamp.type, cleanup.policy, kv.partitioner, and all topic settings of Kafka
+    /// timestamp.type, cleanup.policy, kv.partitioner, leader.racks, and all topic settings of Kafka
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
     config: Vec<(String, String)>,
     /// Succeed without changing anything if the topic already exists

@@ -5,6 +5,7 @@ use super::Replica;
 use crate::output::Output;
 use dlog_core::{MonotonicTime, ReplicaId};
 use raft::StateRole;
+use std::cmp::Reverse;
 
 /// Election timeouts after which a leader gives up a handover and accepts proposals again.
 const HANDOVER_ELECTIONS: u64 = 4;
@@ -75,15 +76,17 @@ impl Replica {
     }
 
     /// The best voter to hand leadership over to. The criteria in order: it can be reached, it
-    /// knows that it is a voter, its disk has room for records, it has most of the log, it has the
-    /// lowest id. Voters that lose their vote with the current change are left out.
+    /// knows that it is a voter, its disk has room for records, it keeps up and is preferred, it has most
+    /// of the log, it has the lowest id. Voters that lose their vote with the current change are left out.
     pub(super) fn successor(&self) -> Option<ReplicaId> {
         let others = self.membership.voters.iter().copied().filter(|voter| *voter != self.replica);
         let rank = |voter: &ReplicaId| {
             let silent = self.peers.silent_ticks(*voter).unwrap_or(u64::MAX);
             let lately = silent <= u64::from(self.options.election_ticks) && !self.is_blocked(*voter);
             let able = (self.is_ready_to_lead(*voter), self.may_lead_records(*voter));
-            (lately, able, self.matched(*voter), std::cmp::Reverse(*voter))
+            let matched = self.matched(*voter);
+            let place = self.peers.keeps_up(*voter, matched).then(|| Reverse(self.place_of(*voter)));
+            (lately, able, place, matched, Reverse(*voter))
         };
         others.max_by_key(rank)
     }

@@ -1,8 +1,13 @@
 //! A leader's knowledge of its peers, in addition to raft's progress: when each was last heard, and
 //! which are in sync.
 
+use crate::topology::Topology;
 use dlog_core::{LogIndex, ReplicaId};
 use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// The heartbeats whose commit indexes are kept. On a node they cover the longest round trip.
+const COMMIT_MARKS: usize = 8;
 
 /// A leader's knowledge of its peers in one term. Times are in ticks.
 #[derive(Debug, Default)]
@@ -12,8 +17,9 @@ pub(crate) struct Peers {
     now: u64,
     led_since: u64,
     heard: BTreeMap<ReplicaId, u64>,
-    /// The commit index at the last heartbeat, and at the one before.
-    commit_marks: [LogIndex; 2],
+    /// The commit index at the last heartbeat, and at those before.
+    commit_marks: [LogIndex; COMMIT_MARKS],
+    pub(super) topology: Arc<Topology>,
 }
 
 impl Peers {
@@ -25,13 +31,14 @@ impl Peers {
     pub(crate) fn reset(&mut self) {
         self.heard.clear();
         self.led_since = self.now;
-        self.commit_marks = [LogIndex::ZERO; 2];
+        self.commit_marks = [LogIndex::ZERO; COMMIT_MARKS];
     }
 
     pub(crate) fn tick(&mut self, commit: LogIndex) {
         self.now += 1;
         if self.now.is_multiple_of(self.heartbeat_ticks) {
-            self.commit_marks = [commit, self.commit_marks[0]];
+            self.commit_marks.rotate_right(1);
+            self.commit_marks[0] = commit;
         }
     }
 
@@ -54,21 +61,27 @@ impl Peers {
         self.heard.get(&peer).map(|tick| self.now.saturating_sub(*tick))
     }
 
-    /// Whether a replica has all entries that were committed one heartbeat ago.
-    pub(crate) fn keeps_up(&self, matched: LogIndex) -> bool {
-        matched >= self.commit_marks[1]
+    /// Whether entries were committed since the heartbeat before the last.
+    pub(crate) fn has_advanced(&self, commit: LogIndex) -> bool {
+        commit > self.commit_marks[1]
     }
 
-    /// Whether a peer was heard within one election timeout, and has all entries that were
-    /// committed one heartbeat ago.
+    /// Whether a replica has all entries that were committed one heartbeat and its round trip ago.
+    pub(crate) fn keeps_up(&self, replica: ReplicaId, matched: LogIndex) -> bool {
+        let heartbeats = 1 + u64::from(self.topology.round_trip(replica)).div_ceil(self.heartbeat_ticks) as usize;
+        matched >= self.commit_marks[heartbeats.min(COMMIT_MARKS - 1)]
+    }
+
+    /// Whether a peer was heard within one election timeout, and keeps up.
     pub(crate) fn in_sync(&self, peer: ReplicaId, matched: LogIndex) -> bool {
-        self.silent_ticks(peer).is_some_and(|ticks| ticks <= self.election_ticks) && self.keeps_up(matched)
+        self.silent_ticks(peer).is_some_and(|ticks| ticks <= self.election_ticks) && self.keeps_up(peer, matched)
     }
 
     /// Whether `acks=all` waits for this peer. It does if the peer is in sync, or if the leader is
     /// too new to know.
     pub(crate) fn is_awaited(&self, peer: ReplicaId, matched: LogIndex) -> bool {
-        let unknown_yet = !self.heard.contains_key(&peer) && self.now - self.led_since <= self.election_ticks;
+        let first_answer = || self.led_since + self.election_ticks + u64::from(self.topology.round_trip(peer));
+        let unknown_yet = !self.heard.contains_key(&peer) && self.now <= first_answer();
         unknown_yet || self.in_sync(peer, matched)
     }
 }

@@ -140,7 +140,7 @@ impl Replica {
                 standing,
                 matched,
                 silent_ticks: if ours { Some(0) } else { self.peers.silent_ticks(member) },
-                in_sync: if ours { self.peers.keeps_up(matched) } else { self.peers.in_sync(member, matched) },
+                in_sync: if ours { self.peers.keeps_up(member, matched) } else { self.peers.in_sync(member, matched) },
                 has_room: self.has_room(member),
                 is_blocked: self.is_blocked(member),
             })

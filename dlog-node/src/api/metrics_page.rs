@@ -21,6 +21,7 @@ use dlog_replication::Catalogue;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 /// The topic in the labels of the metadata group.
 const GROUP_ZERO_TOPIC: &str = "__catalogue";
@@ -126,6 +127,14 @@ fn queues(samples: &mut Samples, context: &NodeContext, outboxes: &Outboxes) {
         };
         let labels = vec![("peer", name), ("stream", stream.to_string())];
         samples.add(families::PEER_QUEUE, labels, Value::Whole(bytes as u64));
+    }
+    for peer in catalogue.nodes().filter(|info| info.node != context.node_id()) {
+        let bytes = context.links.bytes(peer.node);
+        samples.labelled(families::PEER_SENT, "peer", peer.name.clone(), bytes.sent.load(Ordering::Relaxed));
+        samples.labelled(families::PEER_RECEIVED, "peer", peer.name.clone(), bytes.received.load(Ordering::Relaxed));
+        if let Some(time) = context.links.round_trip(peer.node) {
+            samples.add(families::PEER_ROUND_TRIP, vec![("peer", peer.name.clone())], Value::Real(time.as_secs_f64()));
+        }
     }
 }
 

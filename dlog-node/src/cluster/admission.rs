@@ -4,11 +4,10 @@
 use super::registration::command;
 use crate::auth::Caller;
 use crate::cluster::{audit, bootstrap};
-use crate::peer::pool::{chain, endpoint};
+use crate::peer::pool::{chain, connector, endpoint};
 use crate::state::context::NodeContext;
 use crate::state::group_zero::check_level;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
-use dlog_protocol::tls;
 use dlog_protocol::v1::peer_client::PeerClient;
 use dlog_protocol::v1::{BootstrapRequest, JoinRequest, JoinResponse};
 use dlog_replication::{AdmitNode, Command, CommandBody, CommandOutcome};
@@ -65,7 +64,8 @@ async fn try_address(context: &NodeContext, request: &JoinRequest) -> Result<(),
     let (address, asked) = (&request.peer_address, &context.config.name);
     let call = async {
         let tls = context.auth.tls_to_peers();
-        let channel = tls::connect(&endpoint(address)?, tls.as_ref()).await.map_err(|error| chain(&error))?;
+        let channel =
+            endpoint(address)?.connect_with_connector(connector(tls.as_ref())).await.map_err(|error| chain(&error))?;
         let answer = PeerClient::new(channel).bootstrap(BootstrapRequest::default()).await;
         answer.map(tonic::Response::into_inner).map_err(|status| status.message().to_string())
     };

@@ -149,7 +149,9 @@ pub fn describe(catalogue: &Catalogue, body: &CommandBody) -> String {
                 0 => Some(format!("{name}=default")),
                 count => Some(format!("{name}={count}")),
             });
-            let values = set.settings.all_own().map(|(setting, value)| format!("{}={value}", setting.name));
+            let values = set.settings.all_own().map(|(setting, value)| (setting.name, value));
+            let values = values.chain(set.replication.iter().flat_map(|settings| settings.listed()));
+            let values = values.map(|(name, value)| format!("{name}={value}"));
             let removed = set.removed.iter().map(|name| format!("{name}=default"));
             format!("change the defaults of topics: {}", Vec::from_iter(counts.chain(values).chain(removed)).join(", "))
         }

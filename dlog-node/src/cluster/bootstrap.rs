@@ -4,10 +4,10 @@
 
 use crate::base::errors::StartError;
 use crate::cluster::readiness::Readiness;
-use crate::peer::pool::{chain, endpoint};
+use crate::peer::pool::{chain, connector, endpoint};
 use anyhow::{Context, bail};
 use dlog_core::{BootstrapMember, NodeId, text};
-use dlog_protocol::tls::{self, TlsClient};
+use dlog_protocol::tls::TlsClient;
 use dlog_protocol::v1::peer_client::PeerClient;
 use dlog_protocol::v1::{self, BootstrapRequest, BootstrapResponse};
 use dlog_replication::bootstrap::BootstrapSet;
@@ -132,7 +132,8 @@ enum Verdict {
 /// Why there is no answer.
 pub async fn ask(state: &BootstrapState, address: &str) -> Result<BootstrapResponse, String> {
     let call = async {
-        let channel = tls::connect(&endpoint(address)?, state.tls.as_ref()).await.map_err(|e| chain(&e))?;
+        let channel =
+            endpoint(address)?.connect_with_connector(connector(state.tls.as_ref())).await.map_err(|e| chain(&e))?;
         let request = BootstrapRequest {
             name: state.name.clone(),
             directory_id: state.directory.0.to_vec().into(),

@@ -7,7 +7,9 @@ use dlog_consensus::{Role, Status};
 use dlog_core::{LogId, NodeId, ReplicaId};
 use dlog_replication::Catalogue;
 use dlog_replication::connectivity::{CatalogueLag, Connectivity};
+use dlog_replication::leader_racks::LeaderRacks;
 use dlog_replication::leadership::wanted;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -65,8 +67,8 @@ fn hand_over(context: &NodeContext, connectivity: &Connectivity) {
     }
 }
 
-/// The voter of the highest rank, if that is above this node's. Among equals it is the preferred one,
-/// or else differs from log to log.
+/// The voter of the highest rank, if that is above this node's. Among equals it is in the best of
+/// `leader.racks`, and is the preferred one or else differs from log to log.
 fn successor(
     catalogue: &Catalogue,
     connectivity: &Connectivity,
@@ -79,8 +81,12 @@ fn successor(
     let mut able = Vec::from_iter(able.map(|peer| peer.replica).filter(|replica| may_lead(replica.node())));
     let turn = (status.log.0 as usize).checked_rem(able.len())?;
     able.rotate_left(turn);
-    let preferred = catalogue.partition_of_log(status.log).map(|partition| wanted(catalogue, partition));
+    let partition = catalogue.partition_of_log(status.log);
+    let preferred = partition.map(|partition| wanted(catalogue, partition));
+    let racks = partition.map_or(LeaderRacks::of_cluster(catalogue), |it| LeaderRacks::of(catalogue, it));
     let rank = |replica: &ReplicaId| connectivity.rank_of(replica.node());
-    let best = able.into_iter().max_by_key(|replica| (rank(replica), Some(*replica) == preferred))?;
+    let merit =
+        |replica: &ReplicaId| (rank(replica), Reverse(racks.place(replica.node())), Some(*replica) == preferred);
+    let best = able.into_iter().max_by_key(merit)?;
     (rank(&best) > rank(&status.replica)).then_some(best)
 }

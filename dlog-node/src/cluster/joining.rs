@@ -10,12 +10,11 @@ use crate::base::config::NodeConfig;
 use crate::base::errors::StartError;
 use crate::cluster::bootstrap::{self, BootstrapState};
 use crate::cluster::readiness::Readiness;
-use crate::peer::pool::endpoint;
+use crate::peer::pool::{connector, endpoint};
 use anyhow::{bail, ensure};
 use dlog_core::error::{ErrorCode, ErrorDetail, Outcome, Stage};
 use dlog_core::{BootstrapMember, NodeId};
 use dlog_protocol::status::from_status;
-use dlog_protocol::tls;
 use dlog_protocol::v1::peer_client::PeerClient;
 use dlog_protocol::v1::{JoinRequest, JoinResponse};
 use dlog_replication::bootstrap::BootstrapSet;
@@ -105,7 +104,8 @@ pub async fn join(
 
 async fn ask_to_join(config: &NodeConfig, identity: &Identity, address: &str) -> Result<JoinResponse, ErrorDetail> {
     let unavailable = |text: String| ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Bootstrap, text);
-    let channel = tls::connect_lazy(&endpoint(address).map_err(unavailable)?, config.tls_to_peers().as_ref());
+    let connector = connector(config.tls_to_peers().as_ref());
+    let channel = endpoint(address).map_err(unavailable)?.connect_with_connector_lazy(connector);
     let request = JoinRequest {
         name: identity.name.clone(),
         directory_id: identity.directory.0.to_vec().into(),

@@ -1,6 +1,7 @@
 //! Probes whether large messages reach each peer and come back, also while nobody writes, and tells
-//! the shards of the links on which they don't.
+//! the shards of the links on which they don't. Small probes measure the round trips.
 
+use crate::peer::pool::ROUND_TRIP_MAX;
 use crate::shard::inbox::ShardMessage;
 use crate::state::context::NodeContext;
 use dlog_core::NodeId;
@@ -12,13 +13,17 @@ use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// A link without failures is probed at one of this many looks.
+/// A link without failures gets a large probe at one of this many looks.
 const LOOKS_PER_PROBE: u64 = 5;
 /// More than a jumbo frame holds.
 const LARGE_BYTES: usize = 16 << 10;
-/// A peer that takes longer for a small probe is busy or far away, so a large one would show nothing.
+/// A peer that takes longer for a small probe is busy, so a large one would show nothing.
 const SMALL_TIMEOUT: Duration = Duration::from_millis(700);
 const LARGE_TIMEOUT: Duration = Duration::from_millis(2500);
+/// A longer round trip is logged. A measurement includes some work on both nodes.
+const TOO_FAR: Duration = ROUND_TRIP_MAX.saturating_add(Duration::from_millis(100));
+/// Until then, the measurements of a new link include its setup.
+const MEASURED_AFTER: Duration = Duration::from_secs(5);
 
 /// Runs until the node stops.
 pub async fn keep_probing(context: Arc<NodeContext>) {
@@ -31,10 +36,16 @@ pub async fn keep_probing(context: Arc<NodeContext>) {
         probes.retain(|_, probe| !probe.is_finished());
         for (node, up_since) in connected {
             let has_failed = links.has_failed(node, now);
-            if has_failed || look % LOOKS_PER_PROBE == 0 {
-                let probe = probe(Arc::clone(&context), node, up_since, has_failed);
-                probes.entry(node).or_insert_with(|| tokio::spawn(probe));
-            }
+            let is_large = has_failed || look % LOOKS_PER_PROBE == 0;
+            let context = Arc::clone(&context);
+            probes.entry(node).or_insert_with(|| {
+                tokio::spawn(async move {
+                    // After a failure the connection is new, and the large messages of its TLS handshake may be lost.
+                    if (has_failed || probe_small(&context, node, up_since).await) && is_large {
+                        probe_large(&context, node, up_since, has_failed).await;
+                    }
+                })
+            });
         }
         let blocked = links.blocked(now);
         for node in blocked.iter().copied() {
@@ -53,11 +64,24 @@ pub fn echo(context: &NodeContext, request: EchoRequest) -> EchoResponse {
     EchoResponse { padding: request.padding, suspect_links }
 }
 
-async fn probe(context: Arc<NodeContext>, node: NodeId, up_since: Instant, has_failed: bool) {
-    // After a failure the connection is new, and the large messages of its TLS handshake may be lost.
-    if !has_failed && context.peers.echo(node, 0, SMALL_TIMEOUT).await.is_err() {
-        return;
+/// Measures the round trip. Returns whether the node has answered.
+async fn probe_small(context: &NodeContext, node: NodeId, up_since: Instant) -> bool {
+    let began = Instant::now();
+    if context.peers.echo(node, 0, SMALL_TIMEOUT).await.is_err() {
+        return false;
     }
+    context.links.note_round_trip(node, began.elapsed());
+    let too_long = context.links.round_trip(node).filter(|time| *time > TOO_FAR && up_since.elapsed() > MEASURED_AFTER);
+    if let Some(round_trip) = too_long {
+        let node = context.replicas.names.of_node(node);
+        if context.grouped_log.warns(&format!("{node} is too far away")).is_some() {
+            tracing::warn!(node, ?round_trip, supported = ?ROUND_TRIP_MAX, "a node is too far away, or overloaded");
+        }
+    }
+    true
+}
+
+async fn probe_large(context: &NodeContext, node: NodeId, up_since: Instant, has_failed: bool) {
     match context.peers.echo(node, LARGE_BYTES, LARGE_TIMEOUT).await {
         Ok(answer) => context.links.note_suspect_links(node, answer.suspect_links as usize),
         Err(error) if error.code == ErrorCode::Timeout || (has_failed && error.code == ErrorCode::Unavailable) => {

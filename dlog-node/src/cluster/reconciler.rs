@@ -132,7 +132,6 @@ impl Reconciler {
                     first_term: start.first_term,
                     preferred: start.preferred,
                     segment_bytes: start.settings.segment_bytes(),
-                    batch_bytes_max: start.settings.max_batch_bytes() as usize,
                     retention: limits_of(&start.settings),
                     has_bound: start.settings.discards_new(),
                 });

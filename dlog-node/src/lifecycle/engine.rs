@@ -273,7 +273,6 @@ fn start_group_zero(identity: &Identity, replica: ReplicaId, inboxes: &[Inbox]) 
         first_term: Term::ZERO,
         preferred,
         segment_bytes: limits::GROUP_ZERO_SEGMENT_BYTES,
-        batch_bytes_max: limits::BATCH_BYTES_DEFAULT,
         has_bound: false,
         // Its log is truncated up to the index that its state store has synced.
         retention: RetentionLimits::default(),

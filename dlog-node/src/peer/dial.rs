@@ -1,14 +1,14 @@
 //! Opens a stream to whichever node listens at an address: connects, and exchanges hellos.
 
 use super::hello::HelloCheck;
-use super::pool::CONNECT_TIMEOUT;
+use super::pool::{ACCEPT_TIMEOUT, CONNECT_TIMEOUT};
 use crate::auth::{Auth, Transport};
 use dlog_core::error::ErrorCode;
 use dlog_protocol::peer_stream::{self, Halves};
 use dlog_protocol::tls::{self, TlsClient};
 use dlog_protocol::v1::{Hello, PeerBundle, StreamPriority, Welcome};
 use std::io;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::time::timeout;
 
 /// The peer must answer the hello within this.
@@ -42,6 +42,8 @@ pub struct Dialed {
     /// Who it says it is. Only its name is checked yet, against its certificate.
     pub hello: Hello,
     pub halves: Halves,
+    /// The time until the answer to the hello.
+    pub round_trip: Duration,
 }
 
 /// Sends this node's hello to an address, and waits for the answer. If the other side refuses this
@@ -58,8 +60,10 @@ pub async fn dial(
 ) -> Result<Dialed, Down> {
     let (transport, (mut notices, mut bundles)) = connect(address, auth.tls_to_peers().as_ref()).await?;
     let first = PeerBundle { hello: Some(check.own(priority)), ..PeerBundle::default() };
+    let sent = Instant::now();
     bundles.send(&first).await.map_err(|error| ended(&error))?;
     let answer = timeout(HELLO_TIMEOUT, notices.next::<Welcome>()).await;
+    let round_trip = sent.elapsed();
     let first = answer.map_err(|_| format!("{address} did not answer the hello"))?.map_err(|error| ended(&error))?;
     let first = first.ok_or("the peer ended the stream")?;
     let name = first.hello.as_ref().map(|hello| hello.name.as_str());
@@ -73,17 +77,16 @@ pub async fn dial(
     }
     let hello = first.hello.ok_or_else(|| Down::refused("the stream doesn't begin with a hello"))?;
     check.check_own_journal(peer, &first.reported).map_err(Down::refused)?;
-    Ok(Dialed { transport, hello, halves: (notices, bundles) })
+    Ok(Dialed { transport, hello, halves: (notices, bundles), round_trip })
 }
 
 /// A connection to a peer's listener that carries messages.
 async fn connect(address: &str, tls: Option<&TlsClient>) -> Result<(Transport, Halves), Down> {
     let begun = async {
-        let wire = tls::open(address, tls).await?;
+        let wire = tls::open(address, tls, ACCEPT_TIMEOUT).await?;
         io::Result::Ok((Transport::of(&wire, None), peer_stream::begin(wire).await?))
     };
-    // A slow lookup goes on, so that a later attempt has its result.
-    let begun = timeout(CONNECT_TIMEOUT, begun).await.map_err(|_| format!("the connection to {address} timed out"))?;
+    let begun = timeout(CONNECT_TIMEOUT, begun).await.map_err(|_| format!("the handshake with {address} timed out"))?;
     begun.map_err(|error| Down {
         text: format!("{address}: {error}"),
         no_listener: error.kind() == io::ErrorKind::ConnectionRefused,

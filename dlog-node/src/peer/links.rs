@@ -6,11 +6,19 @@ use dlog_core::{LogIndex, MonotonicTime, NodeId};
 use dlog_replication::connectivity::PeerState;
 use dlog_replication::links::{Links, avoids};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// When a peer starts, stops or is cut off, its streams follow each other within this time.
 const TOGETHER: Duration = Duration::from_secs(1);
+
+/// The bytes of a peer's streams since this node's start.
+#[derive(Debug, Default)]
+pub struct PeerBytes {
+    pub sent: AtomicU64,
+    pub received: AtomicU64,
+}
 
 #[derive(Debug, Default)]
 pub struct LinkWatch(Mutex<State>);
@@ -26,11 +34,14 @@ struct State {
     cut: BTreeSet<NodeId>,
     /// Whether this node's catalogue has stayed behind a peer's.
     is_behind: bool,
+    bytes: BTreeMap<NodeId, Arc<PeerBytes>>,
 }
 
 #[derive(Debug)]
 struct Peer {
     up_since: Instant,
+    /// The last measurements, with the newest first.
+    round_trips: [Duration; 3],
     /// When a stream for entries first failed since that was last looked at.
     bulk_failed: Option<Instant>,
     /// How many of its own links it suspects.
@@ -39,15 +50,40 @@ struct Peer {
     state: Option<PeerState>,
 }
 
+impl Peer {
+    /// The shortest measurement, since a busy process only ever makes one longer.
+    fn round_trip(&self) -> Duration {
+        self.round_trips.into_iter().min().unwrap_or_default()
+    }
+}
+
 impl LinkWatch {
-    pub fn note_up(&self, node: NodeId, priority: Priority) {
+    /// `round_trip` is the time until the answer to the hello.
+    pub fn note_up(&self, node: NodeId, priority: Priority, round_trip: Duration) {
         if priority == Priority::Consensus {
-            let mut state = self.state();
+            let (mut state, up_since, round_trips) = (self.state(), Instant::now(), [round_trip; 3]);
             state.ended.remove(&node);
-            state
-                .peers
-                .insert(node, Peer { up_since: Instant::now(), bulk_failed: None, suspect_links: 0, state: None });
+            state.peers.insert(node, Peer { up_since, round_trips, bulk_failed: None, suspect_links: 0, state: None });
         }
+    }
+
+    pub fn note_round_trip(&self, node: NodeId, round_trip: Duration) {
+        if let Some(Peer { round_trips, .. }) = self.state().peers.get_mut(&node) {
+            *round_trips = [round_trip, round_trips[0], round_trips[1]];
+        }
+    }
+
+    /// `None` unless the node is connected.
+    pub fn round_trip(&self, node: NodeId) -> Option<Duration> {
+        self.state().peers.get(&node).map(Peer::round_trip)
+    }
+
+    pub fn round_trips(&self) -> Vec<(NodeId, Duration)> {
+        self.state().peers.iter().map(|(node, peer)| (*node, peer.round_trip())).collect()
+    }
+
+    pub fn bytes(&self, node: NodeId) -> Arc<PeerBytes> {
+        Arc::clone(self.state().bytes.entry(node).or_default())
     }
 
     pub fn note_down(&self, node: NodeId, priority: Priority) {

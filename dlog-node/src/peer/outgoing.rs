@@ -20,6 +20,7 @@ use dlog_protocol::peer_stream::{BEAT_INTERVAL, MessageReader, MessageWriter, Re
 use dlog_protocol::v1::{Hello, PeerBundle, StateNotice, StreamPriority};
 use dlog_replication::Catalogue;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
@@ -33,6 +34,10 @@ const BACKOFF_LONGEST: Duration = Duration::from_millis(400);
 const REPORT_SYNCED_INTERVAL: Duration = BEAT_INTERVAL;
 /// A node that is unreachable for longer is logged with a warning. A restart takes less.
 const MISSED_AFTER: Duration = Duration::from_secs(60);
+/// Only a single message makes a larger bundle. A small append waits for the bundle before it, and
+/// for the rest of its own: at 5 MB/s, each takes 25 ms.
+const FULL_BUNDLE_BYTES: usize = 128 * limits::KIB;
+const _: () = assert!(FULL_BUNDLE_BYTES <= limits::PEER_BUNDLE_BYTES_MAX);
 
 /// One stream to one peer.
 pub struct Outgoing {
@@ -146,10 +151,10 @@ impl Outgoing {
             Priority::Bulk => StreamPriority::Bulk,
         };
         let dialed = dial(&self.auth, &self.hello, &self.names.of_node(self.node), address, priority).await?;
-        let Dialed { transport, hello, halves: (mut notices, mut bundles) } = dialed;
+        let Dialed { transport, hello, halves: (mut notices, mut bundles), round_trip } = dialed;
         let peer = self.admit(address, &transport, &hello)?;
         link.is_up = true;
-        self.links.note_up(self.node, self.priority);
+        self.links.note_up(self.node, self.priority, round_trip);
         let _connected = (self.priority == Priority::Consensus).then(|| {
             tracing::info!(node = hello.name.as_str(), address, "connected to a node");
             self.book.connect(self.node, peer.boot, address)
@@ -181,7 +186,7 @@ impl Outgoing {
 
     /// Sends the queued messages until the queue is closed.
     async fn send(&self, queue: &mut OutboxEnd, bundles: &mut MessageWriter<WriteHalf>) -> Result<(), String> {
-        let mut reported = Reported::default();
+        let (mut reported, bytes) = (Reported::default(), self.links.bytes(self.node));
         let mut beat = tokio::time::interval(REPORT_SYNCED_INTERVAL);
         beat.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
@@ -202,6 +207,7 @@ impl Outgoing {
                 }
             };
             bundles.send(&bundle).await.map_err(|error| ended(&error))?;
+            bytes.sent.fetch_add(bundles.take_count(), Ordering::Relaxed);
         }
     }
 
@@ -244,7 +250,7 @@ fn bundle(first: OutboxItem, queue: &mut OutboxEnd, arrivals: &Arrivals) -> Peer
                 bundle.messages.push(convert::to_wire(message));
             }
         }
-        next = if bytes < limits::PEER_BUNDLE_BYTES_MAX { queue.try_next() } else { None };
+        next = queue.try_next_within(FULL_BUNDLE_BYTES.saturating_sub(bytes));
     }
     bundle
 }

@@ -1,13 +1,14 @@
 //! Unary calls to other nodes' peer listeners, over connections that are kept.
 
 use super::address_book::AddressBook;
+use super::links::LinkWatch;
 use crate::auth::Auth;
 use bytes::Bytes;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{LogIndex, NodeId, limits};
 use dlog_protocol::services;
 use dlog_protocol::status::from_status;
-use dlog_protocol::tls::{self, TlsClient};
+use dlog_protocol::tls::{Connector, TlsClient};
 use dlog_protocol::v1::dead_jobs_client::DeadJobsClient;
 use dlog_protocol::v1::groups_client::GroupsClient;
 use dlog_protocol::v1::jobs_client::JobsClient;
@@ -30,8 +31,15 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tonic::transport::{Channel, Endpoint};
 
-/// A peer must accept a connection within this: half the shortest election timeout.
-pub const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+/// The longest round trip between two nodes that dlog is made for.
+pub const ROUND_TRIP_MAX: Duration = Duration::from_millis(400);
+/// A peer's host must accept a connection within this. It is short, so that calls to a host that is
+/// gone fail soon.
+pub const ACCEPT_TIMEOUT: Duration = ROUND_TRIP_MAX.saturating_add(Duration::from_millis(200));
+/// The same with the handshake of TLS, which takes another round trip and the peer's processor.
+pub const CONNECT_TIMEOUT: Duration = Duration::from_millis(1500);
+/// A call may need round trips for a connection, for its handshake, and for itself.
+const ROUND_TRIPS_PER_CALL: u32 = 3;
 
 /// Connections to all peers.
 pub struct PeerPool {
@@ -39,6 +47,7 @@ pub struct PeerPool {
     node: NodeId,
     book: Arc<AddressBook>,
     auth: Arc<Auth>,
+    links: Arc<LinkWatch>,
     /// By address and lane.
     channels: Mutex<BTreeMap<(String, Lane), Kept>>,
 }
@@ -75,9 +84,19 @@ pub fn endpoint(address: &str) -> Result<Endpoint, String> {
         .keep_alive_while_idle(true))
 }
 
+/// Opens the connections of an [`endpoint`].
+pub fn connector(tls: Option<&TlsClient>) -> Connector {
+    Connector::new(tls, ACCEPT_TIMEOUT)
+}
+
 impl PeerPool {
     pub fn new(cluster: ClusterId, node: NodeId, book: Arc<AddressBook>, auth: Arc<Auth>) -> PeerPool {
-        PeerPool { cluster, node, book, auth, channels: Mutex::default() }
+        PeerPool { cluster, node, book, auth, links: Arc::default(), channels: Mutex::default() }
+    }
+
+    /// What is known of the links that the calls take.
+    pub fn links(&self) -> Arc<LinkWatch> {
+        Arc::clone(&self.links)
     }
 
     /// Where the nodes are.
@@ -167,7 +186,8 @@ impl PeerPool {
             // A new certificate or a revocation needs a new handshake.
             Some((made_with, channel)) if *made_with == tls => channel.clone(),
             _ => {
-                let channel = tls::connect_lazy(&endpoint(&address).map_err(unavailable)?, tls.as_ref());
+                let channel =
+                    endpoint(&address).map_err(unavailable)?.connect_with_connector_lazy(connector(tls.as_ref()));
                 channels.insert((address, lane), (tls, channel.clone()));
                 channel
             }
@@ -214,7 +234,7 @@ impl PeerPool {
     ) -> Result<DigestsResponse, ErrorDetail> {
         request.cluster_id = self.cluster.0.to_vec().into();
         let mut client = self.client(node)?;
-        answered(node, timeout, client.digests(tonic::Request::new(request))).await
+        self.answered(node, timeout, client.digests(tonic::Request::new(request))).await
     }
 
     /// Asks `node` for the number of records after some offsets.
@@ -229,7 +249,7 @@ impl PeerPool {
     ) -> Result<UnreadResponse, ErrorDetail> {
         let request = UnreadRequest { cluster_id: self.cluster.0.to_vec().into(), places };
         let mut client = self.client(node)?;
-        answered(node, timeout, client.unread(tonic::Request::new(request))).await
+        self.answered(node, timeout, client.unread(tonic::Request::new(request))).await
     }
 
     /// Asks `node` how old some records are.
@@ -238,7 +258,7 @@ impl PeerPool {
     /// As [`PeerPool::digests`].
     pub async fn ages(&self, node: NodeId, logs: Vec<LogEnds>, timeout: Duration) -> Result<AgesResponse, ErrorDetail> {
         let request = AgesRequest { cluster_id: self.cluster.0.to_vec().into(), logs };
-        answered(node, timeout, self.client(node)?.ages(request)).await
+        self.answered(node, timeout, self.client(node)?.ages(request)).await
     }
 
     /// Sends `node` this many bytes, and gets them back.
@@ -247,7 +267,8 @@ impl PeerPool {
     /// As [`PeerPool::digests`].
     pub async fn echo(&self, node: NodeId, bytes: usize, timeout: Duration) -> Result<EchoResponse, ErrorDetail> {
         let request = EchoRequest { cluster_id: self.cluster.0.to_vec().into(), padding: vec![0; bytes].into() };
-        answered(node, timeout, self.channel_of(node, Lane::Probes).map(services::peer_client)?.echo(request)).await
+        self.answered(node, timeout, self.channel_of(node, Lane::Probes).map(services::peer_client)?.echo(request))
+            .await
     }
 
     /// Lets the next probe use a new connection. A lost packet holds up all behind it.
@@ -269,7 +290,7 @@ impl PeerPool {
     ) -> Result<CheckTransactionResponse, ErrorDetail> {
         request.cluster_id = self.cluster.0.to_vec().into();
         let mut client = self.channel_of(node, Lane::Checks).map(services::peer_client)?;
-        answered(node, timeout, client.check_transaction(request)).await
+        self.answered(node, timeout, client.check_transaction(request)).await
     }
 
     /// Sends a marker to the leader on `node`, and waits for its acknowledgement.
@@ -284,7 +305,7 @@ impl PeerPool {
     ) -> Result<(), ErrorDetail> {
         request.cluster_id = self.cluster.0.to_vec().into();
         let mut client = self.channel_of(node, Lane::Markers).map(services::peer_client)?;
-        answered(node, timeout, client.write_marker(request)).await.map(drop)
+        self.answered(node, timeout, client.write_marker(request)).await.map(drop)
     }
 
     /// Lets `node` run a step of a check of the object store.
@@ -298,7 +319,7 @@ impl PeerPool {
         timeout: Duration,
     ) -> Result<ProbeTierResponse, ErrorDetail> {
         request.cluster_id = self.cluster.0.to_vec().into();
-        answered(node, timeout, self.client(node)?.probe_tier(request)).await
+        self.answered(node, timeout, self.client(node)?.probe_tier(request)).await
     }
 
     /// Asks `node` where the records of some tiered logs are.
@@ -312,7 +333,7 @@ impl PeerPool {
         timeout: Duration,
     ) -> Result<TierReportResponse, ErrorDetail> {
         let request = TierReportRequest { cluster_id: self.cluster.0.to_vec().into(), logs };
-        answered(node, timeout, self.client(node)?.tier_report(request)).await
+        self.answered(node, timeout, self.client(node)?.tier_report(request)).await
     }
 
     /// Asks `node` for a report about logins.
@@ -326,7 +347,7 @@ impl PeerPool {
         timeout: Duration,
     ) -> Result<AccessReportResponse, ErrorDetail> {
         let request = AccessReportRequest { cluster_id: self.cluster.0.to_vec().into(), with_callers };
-        answered(node, timeout, self.client(node)?.access_report(request)).await
+        self.answered(node, timeout, self.client(node)?.access_report(request)).await
     }
 
     /// Asks `node` for a report about its replicas.
@@ -341,7 +362,7 @@ impl PeerPool {
     ) -> Result<NodeReportResponse, ErrorDetail> {
         request.cluster_id = self.cluster.0.to_vec().into();
         let mut client = self.client(node)?;
-        let report = answered(node, timeout, client.node_report(tonic::Request::new(request))).await?;
+        let report = self.answered(node, timeout, client.node_report(tonic::Request::new(request))).await?;
         if report.node_id != node.0 {
             let text = format!("node {} has taken over the address of node {node}", report.node_id);
             return Err(ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Connection, text));
@@ -361,21 +382,24 @@ impl PeerPool {
     ) -> Result<NodeReportResponse, ErrorDetail> {
         request.cluster_id = self.cluster.0.to_vec().into();
         let request = RelayReportRequest { node_id: node.0, request: Some(request) };
-        answered(relay, timeout, self.channel(relay).map(services::relay_peer_client)?.report(request)).await
+        self.answered(relay, timeout, self.channel(relay).map(services::relay_peer_client)?.report(request)).await
     }
-}
 
-async fn answered<T>(
-    node: NodeId,
-    timeout: Duration,
-    call: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>,
-) -> Result<T, ErrorDetail> {
-    match tokio::time::timeout(timeout, call).await {
-        Ok(Ok(answer)) => Ok(answer.into_inner()),
-        Ok(Err(status)) => Err(from_status(&status)),
-        Err(_) => {
-            let text = format!("node {node} did not answer within {timeout:?}");
-            Err(ErrorDetail::rejected(ErrorCode::Timeout, Stage::Connection, text))
+    /// Awaits a call. Callers choose `timeout` for a near node, so the round trips to a far one are added.
+    async fn answered<T>(
+        &self,
+        node: NodeId,
+        timeout: Duration,
+        call: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>,
+    ) -> Result<T, ErrorDetail> {
+        let timeout = timeout.saturating_add(ROUND_TRIPS_PER_CALL * self.links.round_trip(node).unwrap_or_default());
+        match tokio::time::timeout(timeout, call).await {
+            Ok(Ok(answer)) => Ok(answer.into_inner()),
+            Ok(Err(status)) => Err(from_status(&status)),
+            Err(_) => {
+                let text = format!("node {node} did not answer within {timeout:.1?}");
+                Err(ErrorDetail::rejected(ErrorCode::Timeout, Stage::Connection, text))
+            }
         }
     }
 }

@@ -78,6 +78,10 @@ pub enum ShardMessage {
     StateInstalled { replica: ReplicaId, index: LogIndex, result: Result<(), String> },
     /// The stream to a node has failed, so messages to it may be lost.
     Unreachable { node: dlog_core::NodeId },
+    /// A replica's message to a peer didn't fit into the queue of its stream.
+    Dropped { replica: ReplicaId, peer: ReplicaId },
+    /// The round trips to other nodes have changed, or the nodes that should lead.
+    Topology(Arc<dlog_consensus::Topology>),
     /// Small messages reach a node, but large ones don't.
     Blocked { node: dlog_core::NodeId },
     /// The process of another node has ended: it accepts no connections, and has no open stream to
@@ -145,8 +149,6 @@ pub struct NewReplica {
     pub preferred: bool,
     /// The size in bytes at which a segment ends.
     pub segment_bytes: u64,
-    /// The size of the topic's largest batch in bytes.
-    pub batch_bytes_max: usize,
     pub retention: RetentionLimits,
     /// Whether the partition refuses records when it is full.
     pub has_bound: bool,

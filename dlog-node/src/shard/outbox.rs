@@ -109,9 +109,15 @@ impl OutboxEnd {
 
     /// The next item if one is there.
     pub fn try_next(&mut self) -> Option<OutboxItem> {
+        self.try_next_within(usize::MAX)
+    }
+
+    /// The next item if one is there, and has at most so many bytes.
+    pub fn try_next_within(&mut self, bytes: usize) -> Option<OutboxItem> {
         while let Ok(turn) = self.receiver.try_recv() {
             self.add(turn);
         }
+        self.items.peek().filter(|item| item.weight() <= bytes)?;
         self.items.pop().inspect(|item| _ = self.queued.fetch_sub(item.weight(), Ordering::Relaxed))
     }
 
@@ -134,7 +140,12 @@ fn new_queue(priority: Priority) -> (Outbox, OutboxEnd) {
     (Outbox { sender, queued }, end)
 }
 
-/// The queues to all peers. Of `n` streams with one priority, shard `s` uses number `s % n`.
+/// Of `n` streams with one priority, shard `s` uses number `s % n`.
+fn of_shard(outboxes: &[Outbox], shard: ShardId) -> &Outbox {
+    &outboxes[usize::from(shard.0) % outboxes.len()]
+}
+
+/// The queues to all peers.
 #[derive(Default)]
 pub struct Outboxes {
     by_peer: RwLock<BTreeMap<(NodeId, Priority), Vec<Outbox>>>,
@@ -159,6 +170,12 @@ impl Outboxes {
         map.iter().map(|((node, priority), outboxes)| (*node, *priority, bytes(outboxes))).collect()
     }
 
+    /// The bytes that wait in a shard's stream of appends to a node.
+    pub fn appends_queued(&self, node: NodeId, shard: ShardId) -> usize {
+        let map = self.by_peer.read().expect("no holder panics");
+        map.get(&(node, Priority::Bulk)).map_or(0, |outboxes| of_shard(outboxes, shard).queued.load(Ordering::Relaxed))
+    }
+
     /// Closes the queues to a node that was removed.
     pub fn forget(&self, node: NodeId) {
         self.by_peer.write().expect("no holder panics").retain(|(peer, _), _| *peer != node);
@@ -170,7 +187,7 @@ impl Outboxes {
     }
 
     /// Queues the messages of one turn. If a peer's queue is full, its messages are dropped, and
-    /// the shard is informed. Messages to this node or to an unknown one are dropped silently.
+    /// their senders are informed. Messages to this node or to an unknown one are dropped silently.
     pub fn send(&self, messages: TurnMessages, shard: ShardId, inbox: &Inbox) {
         if messages.0.is_empty() {
             return;
@@ -179,27 +196,29 @@ impl Outboxes {
         let mut lost = BTreeSet::new();
         for (stream, turn) in messages.0 {
             let Some(outboxes) = map.get(&stream) else { continue };
-            let outbox = &outboxes[usize::from(shard.0) % outboxes.len()];
+            let outbox = of_shard(outboxes, shard);
             let mut turn = turn.into_items();
-            let (before, messages) = (outbox.queued.load(Ordering::Relaxed), turn.len());
+            let before = outbox.queued.load(Ordering::Relaxed);
             let mut bytes = 0;
             turn.retain(|item| {
                 let weight = item.weight();
                 let fits = before + bytes + weight <= limits::PEER_QUEUE_BYTES_MAX;
-                bytes += if fits { weight } else { 0 };
+                if fits {
+                    bytes += weight;
+                } else if let OutboxItem::Message(message) = item {
+                    lost.insert((message.from, message.to));
+                }
                 fits
             });
-            if turn.len() < messages {
-                lost.insert(stream.0);
-            }
             // Count the bytes before the receiver can subtract them.
             outbox.queued.fetch_add(bytes, Ordering::Relaxed);
             if outbox.sender.send(turn).is_err() {
                 outbox.queued.fetch_sub(bytes, Ordering::Relaxed);
             }
         }
-        for node in lost {
-            inbox.send(ShardMessage::Unreachable { node });
+        // The other logs have lost nothing, and would send all that they have in flight again.
+        for (replica, peer) in lost {
+            inbox.send(ShardMessage::Dropped { replica, peer });
         }
     }
 }
@@ -257,7 +276,7 @@ mod tests {
         assert!(outboxes.open(NodeId(2), Priority::Bulk, 1).is_empty(), "it is open already");
         let size = limits::PEER_QUEUE_BYTES_MAX / 2;
         outboxes.send(turn_of([append(size), append(size), append(1)]), ShardId(0), &inbox);
-        assert!(matches!(queue.try_recv(), Ok(ShardMessage::Unreachable { node: NodeId(2) })));
+        assert!(matches!(queue.try_recv(), Ok(ShardMessage::Dropped { peer, .. }) if peer == append(0).to));
         assert_eq!(outboxes.queued(), [(NodeId(2), Priority::Bulk, weight(&append(size)) + weight(&append(1)))]);
         assert_eq!(payload(end.try_next()), Some(size), "the first fits");
         assert_eq!(payload(end.try_next()), Some(1), "a small one fits behind it");
@@ -286,7 +305,8 @@ mod tests {
         outboxes.send(turn_of([append(9000), append(8000), append(2)]), ShardId(0), &Inbox::new().0);
         assert_eq!(payload(end.try_next()), Some(9000));
         outboxes.send(turn_of([PeerMessage { log: LogId(2), ..append(100) }]), ShardId(0), &Inbox::new().0);
-        assert_eq!(Vec::from_iter(std::iter::from_fn(|| payload(end.try_next()))), [100, 8000, 2]);
+        assert_eq!(Vec::from_iter(std::iter::from_fn(|| payload(end.try_next_within(5000)))), [100]);
+        assert_eq!(Vec::from_iter(std::iter::from_fn(|| payload(end.try_next()))), [8000, 2]);
     }
 
     #[test]

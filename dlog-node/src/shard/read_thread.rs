@@ -35,6 +35,8 @@ pub enum ReadRequest {
 pub struct FetchRequest {
     /// The replica that requests the frames.
     pub replica: ReplicaId,
+    /// The replica that gets them.
+    pub peer: ReplicaId,
     pub log: LogId,
     /// Identifies the request. The answer contains it.
     pub fetch: FetchId,

@@ -206,6 +206,7 @@ pub struct Replicas {
     pub(crate) state_damaged: Mutex<Option<NodeTrouble>>,
     pub(crate) timers: NodeTimers,
     pub(crate) errands: Errands,
+    pub(crate) throttle: super::throttle::Throttle,
     pub(crate) tier: Arc<Tier>,
 }
 

@@ -2,6 +2,7 @@
 //! carries out its outputs. It has no thread of its own: [`shared`] says which task and which
 //! thread run its turns. It never waits for the disk, for a peer or for a client.
 
+mod catch_up;
 mod outputs;
 mod repairs;
 pub mod shared;
@@ -152,6 +153,7 @@ impl ReplicatorShell {
             self.replicator.stop(now, &mut |output| self.port.carry_out(output));
         }
         self.port.send_messages();
+        self.port.begin_reads(now, self.replicator.host());
         if self.stopping {
             return Next::Never;
         }
@@ -176,6 +178,7 @@ impl ReplicatorShell {
             self.replicator.set_disk(now, disk);
         }
         self.replicator.tick(now);
+        self.port.catch_up.check_again();
         self.retain(now);
         if self.ticks_until_status == 0 {
             self.publish_status();
@@ -227,10 +230,11 @@ impl ReplicatorShell {
                 self.step(replica, Input::StateInstalled { index, result });
             }
             ShardMessage::Unreachable { node } => self.replicator.unreachable(now, node),
+            ShardMessage::Dropped { replica, peer } => self.step(replica, Input::Unreachable { peer }),
+            ShardMessage::Topology(topology) => self.replicator.set_topology(now, topology),
             ShardMessage::Blocked { node } => self.replicator.blocked(now, node),
             ShardMessage::Ended { node } => self.replicator.ended(now, node),
             ShardMessage::Start(start) => self.start(start),
-            // The size of batches is checked at admission, so the replica doesn't need the new limit.
             ShardMessage::Settings { replica, segment_bytes, retention, has_bound } => {
                 self.port.command(SegmentCommand::SegmentBytes(replica, segment_bytes));
                 self.set_limits(replica, retention, has_bound);
@@ -254,6 +258,8 @@ impl ReplicatorShell {
     }
 
     fn entries_read(&mut self, replica: ReplicaId, fetch: FetchId, frames: Result<Vec<Frame>, String>) {
+        let bytes = frames.iter().flatten().map(Frame::encoded_bytes).sum();
+        self.port.catch_up.finish((replica, fetch), bytes, &self.port.replicas.throttle);
         self.step(replica, Input::EntriesRead { fetch, result: frames.map_err(|reason| FetchError { reason }) });
     }
 
@@ -303,8 +309,7 @@ impl ReplicatorShell {
         }
         self.port.command(SegmentCommand::SegmentBytes(start.replica, start.segment_bytes));
         let now = self.clock.now();
-        let (batch_bytes_max, first_term) = (start.batch_bytes_max, start.first_term);
-        let options = ReplicaOptions { batch_bytes_max, first_term, ..ReplicaOptions::of_node() };
+        let options = ReplicaOptions { first_term: start.first_term, ..ReplicaOptions::of_node() };
         let create = Create { intent: start.intent, membership: start.membership, start: LogPoint::default() };
         match self.replicator.start(now, options, (start.replica, start.log), create, start.preferred) {
             Ok(()) => {

@@ -12,6 +12,7 @@ use crate::command::{CreateTopic, SetTopicDefaults};
 use crate::level::LEVEL_OF_INHERITANCE;
 use crate::outcome::{CommandOutcome, Rejection, RejectionCode};
 use crate::settings::expirations::Expirations;
+use crate::settings::replication::ReplicationSettings;
 use crate::settings::{DISCARD, MIN_IN_SYNC, REMOTE_STORAGE, Setting, SettingChanges, TopicSettings};
 use dlog_core::limits::{PARTITIONS_PER_TOPIC_MAX, REPLICAS_PER_PARTITION_MAX};
 use std::collections::BTreeMap;
@@ -32,6 +33,8 @@ pub struct TopicDefaults {
     pub settings: TopicSettings,
     #[prost(message, optional, tag = "4")]
     pub expirations: Option<Expirations>,
+    #[prost(message, optional, tag = "5")]
+    pub replication: Option<ReplicationSettings>,
 }
 
 impl TopicDefaults {
@@ -45,6 +48,11 @@ impl TopicDefaults {
             SettingChanges { settings: set.settings.clone(), defaults: set.removed.clone(), inherited: Vec::new() };
         let changed = TopicDefaults {
             expirations: self.expirations.unwrap_or_default().changed(set.expirations.unwrap_or_default()),
+            replication: self
+                .replication
+                .clone()
+                .unwrap_or_default()
+                .changed(set.replication.clone().unwrap_or_default()),
             partitions: set.partitions.unwrap_or(self.partitions),
             replicas: set.replicas.unwrap_or(self.replicas),
             settings: self.settings.altered(&changes).map_err(refuse_setting)?.activated(&set.settings, crate::LEVEL),
@@ -74,7 +82,9 @@ impl TopicDefaults {
         let counts = [("partitions", self.partitions), ("replicas", self.replicas)].into_iter();
         let counts = counts.chain(self.expirations.unwrap_or_default().listed());
         let counts = counts.filter(|(_, count)| *count > 0).map(|(name, count)| (name.to_owned(), count.to_string()));
-        counts.chain(self.settings.all_own().map(|(setting, value)| (setting.name.to_owned(), value))).collect()
+        let texts = self.settings.all_own().map(|(setting, value)| (setting.name, value));
+        let texts = texts.chain(self.replication.iter().flat_map(ReplicationSettings::listed));
+        counts.chain(texts.map(|(name, value)| (name.to_owned(), value))).collect()
     }
 }
 
@@ -90,6 +100,10 @@ impl Catalogue {
 
     pub fn expirations(&self) -> Expirations {
         self.defaults.as_ref().and_then(|defaults| defaults.expirations).unwrap_or_default()
+    }
+
+    pub fn replication_settings(&self) -> Option<&ReplicationSettings> {
+        self.defaults.as_ref()?.replication.as_ref()
     }
 
     pub(super) fn set_topic_defaults(
@@ -219,6 +233,26 @@ mod tests {
     }
 
     #[test]
+    fn replication_settings_stay_with_the_cluster_and_are_reset_one_by_one() {
+        let mut catalogue = cluster(&["", "", ""]);
+        for (pairs, left) in [
+            ("leader.racks=b,a,b", "leader.racks=b,a"),
+            ("replication.throttled.rate=1MiB", "leader.racks=b,a replication.throttled.rate=1048576"),
+            ("leader.racks=default", "replication.throttled.rate=1048576"),
+            ("leader.racks=c replication.throttled.rate=unlimited", "leader.racks=c"),
+        ] {
+            set(&mut catalogue, pairs).expect(pairs);
+            let loaded = Catalogue::load(catalogue.applied(), catalogue.entries()).expect("its own entries");
+            let listed = loaded.topic_defaults().expect("set").listed();
+            assert_eq!(Vec::from_iter(listed.iter().map(|(key, value)| format!("{key}={value}"))).join(" "), left);
+            let again = SetTopicDefaults::requested(&listed).expect("as listed");
+            assert_eq!(CommandBody::SetTopicDefaults(again).level(), 9);
+        }
+        let create = catalogue.with_defaults(&CreateTopic { name: "t".into(), ..CreateTopic::default() });
+        assert_eq!(create.settings.expect("with defaults").leader_racks(), None);
+    }
+
+    #[test]
     fn defaults_that_no_topic_could_take_are_refused() {
         let mut catalogue = cluster(&["", "", ""]);
         for (pairs, says) in [
@@ -233,6 +267,9 @@ mod tests {
             ("offsets.retention.minutes=90s", "1 to"),
             ("producer.id.expiration.ms=14m", "from 15m"),
             ("producer.id.expiration.ms=25d", "from 15m"),
+            ("leader.racks=a,,b", "a list of racks"),
+            ("replication.throttled.rate=0", "bytes a second"),
+            ("replication.throttled.rate=-5", "bytes a second"),
             ("num.io.threads=8", "there is no"),
         ] {
             let error = set(&mut catalogue, pairs).expect_err(pairs);

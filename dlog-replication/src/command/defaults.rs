@@ -1,6 +1,7 @@
 //! The command that changes the defaults of new topics.
 
 use crate::settings::expirations::{Expirations, OFFSETS_RETENTION, PRODUCER_EXPIRATION};
+use crate::settings::replication::{ReplicationSettings, THROTTLED_RATE};
 use crate::settings::{Setting, SettingChanges, SettingError, TopicSettings};
 use dlog_core::limits::{PARTITIONS_PER_TOPIC_MAX, REPLICAS_PER_PARTITION_MAX};
 use std::collections::BTreeMap;
@@ -31,6 +32,8 @@ pub struct SetTopicDefaults {
     pub only_first: bool,
     #[prost(message, optional, tag = "6")]
     pub expirations: Option<Expirations>,
+    #[prost(message, optional, tag = "7")]
+    pub replication: Option<ReplicationSettings>,
 }
 
 impl SetTopicDefaults {
@@ -41,6 +44,7 @@ impl SetTopicDefaults {
             "replicas" | "default.replication.factor" => Some("replicas"),
             OFFSETS_RETENTION => Some(OFFSETS_RETENTION),
             PRODUCER_EXPIRATION => Some(PRODUCER_EXPIRATION),
+            THROTTLED_RATE => Some(THROTTLED_RATE),
             _ if let Some((_, name, _)) = IN_OTHER_UNITS.iter().find(|(other, ..)| *other == key) => Some(name),
             _ => Setting::named(key).ok().or_else(|| Setting::of_broker(key)).map(|setting| setting.name),
         }
@@ -79,9 +83,11 @@ impl SetTopicDefaults {
         let partitions = count("partitions", PARTITIONS_PER_TOPIC_MAX)?;
         let replicas = count("replicas", REPLICAS_PER_PARTITION_MAX)?;
         let expirations = Expirations::requested(&mut normal)?;
+        let replication = ReplicationSettings::requested(&mut normal)?;
         // One replica meets every guarantee. The catalogue checks them against the real number.
         let SettingChanges { settings, defaults, .. } = SettingChanges::requested(&normal, 1, crate::LEVEL)?;
-        Ok(SetTopicDefaults { partitions, replicas, settings, removed: defaults, only_first: false, expirations })
+        let (removed, only_first) = (defaults, false);
+        Ok(SetTopicDefaults { partitions, replicas, settings, removed, only_first, expirations, replication })
     }
 }
 

@@ -60,6 +60,7 @@ impl Setting {
             Some(..=5) => 0,
             Some(_) => 3,
             None if self.is_of_kafka_4_4 => crate::level::LEVEL_OF_KAFKA_4_4,
+            None if self.name == super::LEADER_RACKS => crate::level::LEVEL_OF_RACKS,
             None if self.name == PARTITIONER => LEVEL_OF_TABLES,
             None if self.name == super::PROTECTED => crate::level::LEVEL_OF_PROTECTION,
             None if self.name == copy::OWN => LEVEL_OF_COPY_NOTES,

@@ -3,7 +3,7 @@
 //! unless dlog behaves differently.
 
 use super::values::{Number, Unit, Values};
-use super::{COMPRESSION, DISCARD, MIN_IN_SYNC, PROTECTED, REMOTE_STORAGE, SettingError};
+use super::{COMPRESSION, DISCARD, LEADER_RACKS, MIN_IN_SYNC, PROTECTED, REMOTE_STORAGE, SettingError};
 use dlog_core::limits::{
     BATCH_BYTES_DEFAULT, BATCH_BYTES_MAX, BATCH_BYTES_MIN, SEGMENT_BYTES_DEFAULT, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN,
 };
@@ -39,7 +39,7 @@ pub(super) const SYNCED: &str = "every record is synced before it counts as comm
 const OWN_FILES: &str = "dlog manages its segment and index files itself";
 const ONE_FORMAT: &str = "dlog has one record format";
 const ANY_TIME: &str = "every timestamp is accepted";
-const OWN_RATE: &str = "dlog itself limits how fast replicas catch up";
+const OWN_RATE: &str = "`replication.throttled.rate` limits all replicas that catch up";
 const ONE_SWITCH: &str = "`remote.storage.enable=false` stops uploads, and keeps objects";
 const NO_LAG: &str = "dlog uploads each segment once it has ended";
 
@@ -57,9 +57,10 @@ const PARTITIONERS: [(&str, &str); 4] =
 
 /// Those with an effect come first. The arguments of a number are its least value, its greatest
 /// value and its default.
-pub static SETTINGS: [Setting; 50] = [
+pub static SETTINGS: [Setting; 51] = [
     new("cleanup.policy", Values::Policy).field(6).broker("log.cleanup.policy"),
     new(COMPRESSION, Values::Word(&CODECS)).broker(COMPRESSION),
+    new(LEADER_RACKS, Values::Racks),
     size("max.batch.bytes", 0, INT, BATCH_BYTES_DEFAULT as i64)
         .limits(BATCH_BYTES_MIN as i64, BATCH_BYTES_MAX as i64)
         .field(2)
@@ -207,7 +208,7 @@ impl Setting {
     /// Whether Kafka has it. Kafka's protocol neither shows nor changes the others, since tools copy
     /// what they read to other clusters, and reset what they don't know.
     pub fn is_of_kafka(&self) -> bool {
-        ![DISCARD, PROTECTED].contains(&self.name) && !self.marks_kind()
+        ![DISCARD, PROTECTED, LEADER_RACKS].contains(&self.name) && !self.marks_kind()
     }
 
     /// Whether only the topics that have a value for it list it. These are the settings of tables

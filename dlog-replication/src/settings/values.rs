@@ -3,13 +3,14 @@
 //! Parsing gives one normal text for each value, so that `0.50` equals `0.5`. That text is stored,
 //! and must stay as it is in later versions.
 
+use dlog_core::limits::NODE_NAME_BYTES_MAX;
 use dlog_core::units::{setting_bytes, setting_ms};
 use std::collections::BTreeSet;
 
 /// dlog's word for no limit.
 pub(super) const UNLIMITED: &str = "unlimited";
 /// dlog's word for an empty list, since an empty value restores the default.
-pub(super) const EMPTY_LIST: &str = "none";
+pub(crate) const EMPTY_LIST: &str = "none";
 /// The longest value. Kafka has the same limit.
 const VALUE_BYTES_MAX: usize = i16::MAX as usize;
 
@@ -26,6 +27,8 @@ pub enum Values {
     Policy,
     /// `*`, or a list of `PARTITION:NODE`; empty by default.
     Replicas,
+    /// A list of racks; empty by default.
+    Racks,
     /// Any text.
     Text(&'static str),
 }
@@ -105,7 +108,7 @@ impl Values {
         match (self, text.trim()) {
             (_, "") => None,
             (Values::Number(number), text) => number.parse(text),
-            (Values::Policy | Values::Replicas, EMPTY_LIST) => Some(EMPTY_LIST.to_owned()),
+            (Values::Policy | Values::Replicas | Values::Racks, EMPTY_LIST) => Some(EMPTY_LIST.to_owned()),
             (Values::Word(words), text) if words.iter().any(|(ours, _)| *ours == text) => Some(text.to_owned()),
             (_, text) => self.parse_kafka(text),
         }
@@ -125,6 +128,7 @@ impl Values {
                 let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
                 list(text, |pair| pair.split_once(':').is_some_and(|(left, right)| is_number(left) && is_number(right)))
             }
+            Values::Racks => list(text, is_rack).filter(|racks| racks != "default"),
             // The other two texts restore the default in dlog's own protocol.
             Values::Text(_) => (!matches!(text, "" | "default")).then(|| text.to_owned()),
         }
@@ -134,7 +138,7 @@ impl Values {
     pub fn to_kafka(&self, value: &str) -> String {
         match (self, value) {
             (Values::Number(Number { unlimited: Some(number), .. }), UNLIMITED) => number.to_string(),
-            (Values::Policy | Values::Replicas, EMPTY_LIST) => String::new(),
+            (Values::Policy | Values::Replicas | Values::Racks, EMPTY_LIST) => String::new(),
             (Values::Word(words), _) => {
                 words.iter().find(|(ours, _)| *ours == value).map_or(value, |(_, kafka)| kafka).to_owned()
             }
@@ -150,7 +154,7 @@ impl Values {
             Values::Switch(default) => default.to_string(),
             Values::Word(words) => words[0].0.to_owned(),
             Values::Policy => "delete".to_owned(),
-            Values::Replicas => EMPTY_LIST.to_owned(),
+            Values::Replicas | Values::Racks => EMPTY_LIST.to_owned(),
         }
     }
 
@@ -185,9 +189,14 @@ impl Values {
             Values::Word(words) => Vec::from_iter(words.iter().map(|(_, kafka)| *kafka)).join(" or "),
             Values::Policy => "a list of compact and delete".to_owned(),
             Values::Replicas => format!("* or a list of PARTITION:NODE, of at most {VALUE_BYTES_MAX} bytes"),
+            Values::Racks => "a list of racks such as a,b, or none".to_owned(),
             Values::Text(default) => format!("a text such as {default}"),
         }
     }
+}
+
+fn is_rack(name: &str) -> bool {
+    (1..=NODE_NAME_BYTES_MAX).contains(&name.len()) && !name.contains(char::is_control)
 }
 
 /// A list in its order, without spaces and repeats.

@@ -9,14 +9,16 @@ use dlog_format::out;
 use serde_json::json;
 
 const EXPIRATIONS: [&str; 2] = ["offsets.retention.minutes", "producer.id.expiration.ms"];
+const REPLICATION: [&str; 2] = ["leader.racks", "replication.throttled.rate"];
 /// A shorter retention is most likely a number that has lost its unit.
 const SHORT_RETENTION_MS: u64 = 1000;
 
 #[derive(clap::Args, Debug)]
 pub struct DefaultsArgs {
     /// Default to change; can be repeated. Keys: partitions, replicas, the settings of `dlog topic
-    /// create`, and Kafka's broker settings such as log.retention.hours. offsets.retention.minutes and
-    /// producer.id.expiration.ms also apply to existing groups and producers. KEY= removes a default
+    /// create`, and Kafka's broker settings such as log.retention.hours. offsets.retention.minutes,
+    /// producer.id.expiration.ms, leader.racks and replication.throttled.rate also apply to what exists.
+    /// KEY= removes a default
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
     config: Vec<(String, String)>,
     /// Show the defaults after the change, without changing anything
@@ -35,7 +37,8 @@ pub async fn run(args: DefaultsArgs) -> anyhow::Result<Exit> {
         admin.topic_defaults().await.context("can't read the defaults")?
     } else {
         let expirations = Vec::from_iter(EXPIRATIONS.into_iter().filter(|key| config.contains_key(*key)));
-        let is_for_topics = config.len() > expirations.len();
+        let replication = Vec::from_iter(REPLICATION.into_iter().filter(|key| config.contains_key(*key)));
+        let is_for_topics = config.len() > expirations.len() + replication.len();
         let changed = admin.alter_topic_defaults(config, args.dry_run).await.context("can't change the defaults")?;
         if args.dry_run {
             out::note("nothing was changed; without --dry-run, new topics would get these defaults");
@@ -48,6 +51,9 @@ pub async fn run(args: DefaultsArgs) -> anyhow::Result<Exit> {
         }
         for key in expirations {
             out::note(format!("{key} applies to the whole cluster, and time that has already passed counts"));
+        }
+        for key in replication {
+            out::note(format!("{key} applies to the whole cluster, also to existing topics"));
         }
         changed
     };

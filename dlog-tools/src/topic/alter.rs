@@ -22,7 +22,7 @@ pub struct AlterArgs {
     /// Topic setting to change; can be repeated. An empty value (KEY=) restores dlog's default, and
     /// KEY=inherit the cluster's as of the topic's creation. Keys: retention.bytes, retention.ms (counted from when a record was appended), retention.discard,
     /// segment.bytes, segment.ms, max.batch.bytes, timestamp.type, cleanup.policy, kv.partitioner,
-    /// protected, and all topic settings of Kafka
+    /// protected, leader.racks, and all topic settings of Kafka
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
     #[arg(required_unless_present_any = ["partitions", "replicas"])]
     config: Vec<(String, String)>,

@@ -17,6 +17,7 @@
 //!   saw.
 //! - [`Scrape`]: what a node tells of itself at `/metrics`.
 //! - [`cloud`], [`proxy`]: object stores on loopback, and faults on the way to them.
+//! - [`relay`]: a port that seems far away.
 //! - [`trace`]: the system calls of a node, by strace.
 //! - [`Hosts`]: a network of its own, in which who hears whom can be cut.
 
@@ -37,6 +38,7 @@ pub mod producing;
 pub mod proxy;
 pub mod random;
 pub mod realtime;
+pub mod relay;
 pub mod s3;
 pub mod scrape;
 pub mod socket;

@@ -26,6 +26,8 @@ pub struct NodeOptions {
     pub client: u16,
     /// The port for other nodes.
     pub peer: u16,
+    /// The port of a relay through which other nodes reach it.
+    pub relay: Option<u16>,
     /// The port for HTTP.
     pub ops: u16,
     /// `--initial-cluster`, if it has one.
@@ -48,6 +50,7 @@ impl NodeOptions {
             host: "127.0.0.1".to_string(),
             client: ports::free(),
             peer: ports::free(),
+            relay: None,
             ops: ports::free(),
             initial_cluster: None,
             flags: Vec::new(),
@@ -66,6 +69,9 @@ impl NodeOptions {
         if let Some(list) = &self.initial_cluster {
             args.extend(["--initial-cluster".to_string(), list.clone()]);
         }
+        if self.relay.is_some() {
+            args.extend(["--peer-advertise".to_string(), self.peer_address()]);
+        }
         args.extend(self.flags.iter().cloned());
         args
     }
@@ -77,7 +83,7 @@ impl NodeOptions {
 
     /// Where other nodes reach it.
     pub fn peer_address(&self) -> String {
-        format!("{}:{}", self.host, self.peer)
+        format!("{}:{}", self.host, self.relay.unwrap_or(self.peer))
     }
 }
 

@@ -23,6 +23,7 @@ mod node_changes;
 mod old_catalogue;
 mod overtaken_reads;
 mod produce_ends;
+mod regions;
 mod released_readers;
 pub mod s3;
 pub mod soak;

@@ -16,6 +16,7 @@ use dlog_protocol::v1::{CreateTopicRequest, CreateTopicResponse, Placement};
 use dlog_replication::catalogue::{PartitionInfo, TopicInfo};
 use dlog_replication::command::{CreateTopic, NodeSet};
 use dlog_replication::connectivity::Connectivity;
+use dlog_replication::leadership;
 use dlog_replication::level::{LEVEL_OF_INHERITANCE, LEVEL_OF_RANDOM_TOPICS};
 use dlog_replication::settings::REMOTE_STORAGE;
 use dlog_replication::{Catalogue, CommandBody, CommandOutcome, TopicSettings};
@@ -149,9 +150,9 @@ fn made(outcome: CommandOutcome) -> Result<(TopicId, bool), ErrorDetail> {
 /// The names of each partition's nodes, with the preferred leader first.
 pub(super) fn placements(catalogue: &Catalogue, topic: TopicId) -> Vec<Placement> {
     let placement = |partition: &PartitionInfo| {
-        let mut replicas = partition.intended.clone();
+        let (mut replicas, preferred) = (partition.intended.clone(), leadership::preferred(catalogue, partition));
         // The sort is stable, so the other replicas keep their order.
-        replicas.sort_by_key(|replica| *replica != partition.preferred);
+        replicas.sort_by_key(|replica| *replica != preferred);
         Placement {
             partition: partition.index.0,
             nodes: replicas.iter().map(|replica| catalogue.node_name(replica.node())).collect(),

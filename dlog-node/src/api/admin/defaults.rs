@@ -7,6 +7,8 @@ use crate::state::context::NodeContext;
 use dlog_core::{ErrorDetail, ErrorReason};
 use dlog_protocol::v1;
 use dlog_replication::command::SetTopicDefaults;
+use dlog_replication::leader_racks::LeaderRacks;
+use dlog_replication::settings::LEADER_RACKS;
 use dlog_replication::{Catalogue, CommandBody};
 use std::sync::Arc;
 
@@ -53,5 +55,7 @@ pub async fn alter(
 
 fn message(catalogue: &Catalogue) -> v1::TopicDefaults {
     let defaults = catalogue.topic_defaults().cloned().unwrap_or_default();
-    v1::TopicDefaults { config: defaults.listed(), notes: defaults.settings.notes() }
+    let mut notes = defaults.settings.notes();
+    notes.extend(LeaderRacks::of_cluster(catalogue).note().map(|note| (LEADER_RACKS.to_owned(), note)));
+    v1::TopicDefaults { config: defaults.listed(), notes }
 }

@@ -15,7 +15,8 @@ use dlog_protocol::v1::{
 };
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::{PartitionInfo, TopicInfo};
-use dlog_replication::settings::Setting;
+use dlog_replication::leader_racks::LeaderRacks;
+use dlog_replication::settings::{LEADER_RACKS, Setting};
 use std::cmp::Reverse;
 use std::sync::Arc;
 
@@ -112,11 +113,14 @@ fn description<'a>(
 ) -> TopicDescription {
     let config = topic.settings.listed(catalogue.level());
     let is_own = |key: &&String| Setting::named(key).is_ok_and(|setting| topic.settings.own(setting).is_some());
+    let (mut config_notes, racks) =
+        (topic.settings.notes(), LeaderRacks::new(catalogue, topic.settings.leader_racks()));
+    config_notes.extend(racks.note().map(|note| (LEADER_RACKS.to_owned(), note)));
     TopicDescription {
         name: topic.name.to_string(),
         id: topic.topic.0,
         config_defaults: config.keys().filter(|key| !is_own(key)).cloned().collect(),
-        config_notes: topic.settings.notes(),
+        config_notes,
         config,
         partitions: partitions.map(|p| partition(catalogue, p, view)).collect(),
     }

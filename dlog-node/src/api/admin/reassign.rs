@@ -104,7 +104,7 @@ mod tests {
         let catalogue = catalogue();
         let partition = catalogue.partitions().next().expect("two partitions");
         let plan = |nodes| commands(&catalogue, &ClusterView::default(), &Reassignment { partition, nodes });
-        let mut nodes = crate::api::cluster::in_sync::replica_nodes(partition);
+        let mut nodes = crate::api::cluster::in_sync::replica_nodes(&catalogue, partition);
         assert!(matches!(plan(nodes.clone()).expect("allowed")[..], [CommandBody::SetReplicas(_)]));
         nodes.reverse();
         let planned = plan(nodes.clone()).expect("allowed");

@@ -17,14 +17,15 @@ use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{NodeReportRequest, TransferLeadershipRequest, TransferLeadershipResponse};
 use dlog_replication::catalogue::PartitionInfo;
 use dlog_replication::command::PreferLeader;
-use dlog_replication::{Catalogue, CommandBody, CommandOutcome};
+use dlog_replication::leader_racks::LeaderRacks;
+use dlog_replication::{Catalogue, CommandBody, CommandOutcome, leadership};
 use std::sync::Arc;
 
 /// Transfers the leadership. With `dry_run`, only returns the planned transfer.
 ///
 /// # Errors
-/// The topic, the partition or the node doesn't exist; the node has no replica or isn't in sync;
-/// the partition has no leader; those of group 0.
+/// The topic, the partition or the node doesn't exist; the node has no replica, isn't in sync or
+/// is in a rack that isn't preferred; the partition has no leader; those of group 0.
 pub async fn transfer(
     context: &Arc<NodeContext>,
     caller: &Caller,
@@ -36,6 +37,7 @@ pub async fn transfer(
     let info = lookup::partition(&catalogue, topic, PartitionIndex(request.partition))?;
     let partition_name = format!("{}/{}", topic.name, info.index);
     let target = target(&catalogue, info, &partition_name, &request.to)?;
+    check_rack(&catalogue, info, &partition_name, target)?;
     let asked = NodeReportRequest { logs: vec![info.log.0], ..NodeReportRequest::default() };
     let view = ClusterView::new(report::gather(context, &asked).await, &catalogue);
     let from = check_in_sync(&catalogue, info, &view, &partition_name, target)?;
@@ -76,6 +78,25 @@ fn target(
             Err(ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Service, text))
         }
     }
+}
+
+/// Refuses a target from which `leader.racks` would take the leadership again.
+fn check_rack(
+    catalogue: &Catalogue,
+    info: &PartitionInfo,
+    partition_name: &str,
+    target: ReplicaId,
+) -> Result<(), ErrorDetail> {
+    let (racks, preferred) = (LeaderRacks::of(catalogue, info), leadership::preferred(catalogue, info).node());
+    if racks.place(target.node()) <= racks.place(preferred) {
+        return Ok(());
+    }
+    let (name, better) = (catalogue.node_name(target.node()), catalogue.node_name(preferred));
+    Err(invalid_argument(format!(
+        "node {name} can't lead {partition_name}: leader.racks={} prefers {better}; give the topic other racks, or \
+         none, with `dlog topic alter`",
+        racks.as_str()
+    )))
 }
 
 /// Checks that the target is in sync, and returns the present leader.

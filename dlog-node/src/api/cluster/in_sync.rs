@@ -10,6 +10,7 @@ use crate::state::context::NodeContext;
 use dlog_core::{LogId, NodeId, ReplicaId, Term};
 use dlog_protocol::v1::{NodeReportRequest, ReplicaReport};
 use dlog_replication::catalogue::PartitionInfo;
+use dlog_replication::{Catalogue, leadership};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -136,24 +137,25 @@ impl<'a> Replication<'a> {
         Replication { leaders, heard, lagging }
     }
 
-    pub fn of(&self, partition: &PartitionInfo) -> PartitionState {
+    pub fn of(&self, catalogue: &Catalogue, partition: &PartitionInfo) -> PartitionState {
         let leader = self.leaders.of(partition.log);
         let reported = leader.and_then(|(node, term)| {
             let (reported_term, in_sync) = self.lagging.get(&node)?.get(&partition.log)?;
             (*reported_term >= term).then_some(in_sync.as_slice())
         });
-        state(partition, leader, reported, &self.heard)
+        state(catalogue, partition, leader, reported, &self.heard)
     }
 }
 
 /// `reported` are the replicas in sync, if the leader has said that some aren't.
 fn state(
+    catalogue: &Catalogue,
     partition: &PartitionInfo,
     leader: Option<(NodeId, Term)>,
     reported: Option<&[ReplicaId]>,
     heard: &BTreeSet<NodeId>,
 ) -> PartitionState {
-    let replicas = replica_nodes(partition);
+    let replicas = replica_nodes(catalogue, partition);
     let leads = |node: NodeId| leader.is_some_and(|(leader, _)| leader == node);
     let keeps_up = |node: NodeId| {
         let in_sync = reported.unwrap_or(&partition.confirmed);
@@ -166,9 +168,10 @@ fn state(
 
 /// The nodes that should hold a partition, beginning with the preferred leader. During a move, those
 /// that it leaves follow.
-pub fn replica_nodes(partition: &PartitionInfo) -> Vec<NodeId> {
+pub fn replica_nodes(catalogue: &Catalogue, partition: &PartitionInfo) -> Vec<NodeId> {
+    let preferred = leadership::preferred(catalogue, partition);
     let mut nodes: Vec<NodeId> = partition.intended.iter().map(|replica| replica.node()).collect();
-    nodes.rotate_left(partition.intended.iter().position(|replica| *replica == partition.preferred).unwrap_or(0));
+    nodes.rotate_left(partition.intended.iter().position(|replica| *replica == preferred).unwrap_or(0));
     let confirmed = partition.confirmed.iter().map(|replica| replica.node());
     nodes.extend(confirmed.filter(|node| partition.replica_on(*node).is_none()));
     nodes
@@ -191,7 +194,7 @@ mod tests {
     /// The replicas, those in sync, and those that are offline.
     fn lists(partition: &PartitionInfo, leader: Option<u32>, reported: Option<&[u32]>, heard: &[u32]) -> [Vec<u32>; 3] {
         let (leader, heard) = (leader.map(|node| (NodeId(node), Term(1))), heard.iter().copied().map(NodeId).collect());
-        let found = state(partition, leader, reported.map(on).as_deref(), &heard);
+        let found = state(&catalogue(), partition, leader, reported.map(on).as_deref(), &heard);
         [found.replicas, found.in_sync, found.offline].map(|nodes| nodes.into_iter().map(|node| node.0).collect())
     }
 

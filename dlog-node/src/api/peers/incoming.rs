@@ -19,6 +19,7 @@ use dlog_protocol::wire::Wire;
 use dlog_replication::connectivity::PeerState;
 use std::net::IpAddr;
 use std::sync::OnceLock;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -133,8 +134,10 @@ async fn carry(formed: &Formed, peer: Admitted, first: PeerBundle, (mut bundles,
     }
     let inboxes: Vec<Inbox> = formed.context.shards.iter().map(|s| s.inbox.clone()).collect();
     let (refusals, mut refused) = mpsc::channel(NOTICES_QUEUED);
+    let bytes = formed.context.links.bytes(peer.node);
     let hear = async {
         while let Ok(Some(bundle)) = bundles.next::<PeerBundle>().await {
+            bytes.received.fetch_add(bundles.take_count(), Ordering::Relaxed);
             // Record how far the peer has synced before acting on messages that depend on it.
             formed.hello.note_synced(peer, &bundle.synced);
             if !deliver(&formed.context, peer.node, bundle, &inboxes, &refusals).await {

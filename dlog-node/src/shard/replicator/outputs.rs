@@ -1,6 +1,7 @@
 //! Carries out the outputs of a shard's replicas: writes to the disk, messages to peers, and
 //! replies to callers.
 
+use super::catch_up::CatchUp;
 use super::{PendingReply, ReplicatorChannels};
 use crate::shard::apply::ApplyMessage;
 use crate::shard::confirmation::Confirmation;
@@ -9,9 +10,9 @@ use crate::shard::inbox::Inbox;
 use crate::shard::outbox::TurnMessages;
 use crate::shard::read_thread::{FetchRequest, ReadRequest};
 use crate::shard::replicas::{ReplicaProgress, Replicas};
-use dlog_consensus::{Output, Refusal, Role, Span};
+use dlog_consensus::{Host, Output, Refusal, Role, Span};
 use dlog_core::transaction::AbortIndex;
-use dlog_core::{LogId, LogIndex, Offset, ReplicaId, limits};
+use dlog_core::{LogId, LogIndex, MonotonicTime, Offset, ReplicaId, limits};
 use dlog_shard::{CommitterMessage, ReplicatorOutput, SegmentCommand, Tail};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,6 +31,7 @@ pub(super) struct Port {
     pub replicas: Arc<Replicas>,
     pub published: BTreeMap<ReplicaId, Published>,
     pub logs: BTreeMap<ReplicaId, LogId>,
+    pub catch_up: CatchUp,
     /// The messages of this turn. All messages to one node are sent together.
     messages: TurnMessages,
 }
@@ -42,6 +44,7 @@ impl Port {
             replicas,
             published: BTreeMap::new(),
             logs: BTreeMap::new(),
+            catch_up: CatchUp::default(),
             messages: TurnMessages::default(),
         }
     }
@@ -54,6 +57,15 @@ impl Port {
     /// Sends the messages of this turn to other nodes.
     pub fn send_messages(&mut self) {
         self.channels.outboxes.send(std::mem::take(&mut self.messages), self.channels.shard, &self.inbox);
+    }
+
+    /// Passes the reads for lagging peers that are due to the read thread.
+    pub fn begin_reads(&mut self, now: MonotonicTime, host: &Host) {
+        let can_wait = |read: &FetchRequest| host.get(read.replica).is_some_and(|it| it.can_throttle(read.peer));
+        let queued = |node| self.channels.outboxes.appends_queued(node, self.channels.shard);
+        for request in self.catch_up.take_due(now, &self.replicas.throttle, can_wait, queued) {
+            let _ = self.channels.reads.send(ReadRequest::Fetch(request));
+        }
     }
 
     /// Removes a deleted replica.
@@ -92,12 +104,11 @@ impl Port {
     fn route_output(&mut self, replica: ReplicaId, output: Output) {
         match output {
             Output::Send { message } => self.messages.push(message),
-            Output::ReadEntries { fetch, from, to, max_bytes, .. } => {
+            Output::ReadEntries { fetch, from, to, max_bytes, peer } => {
                 if let Some(&log) = self.logs.get(&replica) {
                     let max_bytes =
                         usize::try_from(max_bytes).unwrap_or(usize::MAX).min(limits::CATCH_UP_READ_BYTES_MAX);
-                    let request = FetchRequest { replica, log, fetch, from, to, max_bytes };
-                    let _ = self.channels.reads.send(ReadRequest::Fetch(request));
+                    self.catch_up.add(FetchRequest { replica, peer, log, fetch, from, to, max_bytes });
                 }
             }
             Output::Measure { span } => self.measure(replica, span),

@@ -11,6 +11,7 @@ pub fn set_short_retention(life: &mut Life) {
     life.start_all();
     life.step("cluster defaults --config retention.ms=1 --config partitions=2 --timeout 60s".into());
     life.step("cluster defaults --config offsets.retention.minutes=90d".into());
+    life.step("cluster defaults --config replication.throttled.rate=20MiB --config leader.racks=a".into());
     nodes::kill_all(life);
     life.step("topic create brief --timeout 60s".into());
     life.step("topic alter brief --config retention.ms=1d".into());
@@ -35,10 +36,17 @@ pub fn set_short_retention(life: &mut Life) {
         let restored = second.dlog(["cluster", "defaults", "-o", "json"]).ok().json();
         assert_eq!(
             restored["config"],
-            json!({"offsets.retention.minutes": "129600", "partitions": "2", "retention.ms": "1"})
+            json!({
+                "leader.racks": "a",
+                "offsets.retention.minutes": "129600",
+                "partitions": "2",
+                "replication.throttled.rate": "20971520",
+                "retention.ms": "1",
+            })
         );
     }
     life.step(
         "cluster defaults --config retention.ms= --config partitions= --config offsets.retention.minutes=".into(),
     );
+    life.step("cluster defaults --config replication.throttled.rate= --config leader.racks=".into());
 }

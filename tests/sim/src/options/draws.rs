@@ -94,7 +94,6 @@ pub(super) fn draw_replica(random: &mut fastrand::Rng, value_bytes_max: usize) -
     ReplicaOptions {
         append_bytes_max,
         in_flight_bytes_max: append_bytes_max.max(batch_bytes) * random.usize(1..=16),
-        batch_bytes_max: batch_bytes,
         uncommitted_bytes_max,
         pinned_bytes_max: [uncommitted_bytes_max, 8 << 20][random.usize(0..2)],
         ..calm_or_not

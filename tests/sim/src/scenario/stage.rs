@@ -27,7 +27,6 @@ impl Default for Stage {
         let replica = ReplicaOptions {
             append_bytes_max: 16 << 10,
             in_flight_bytes_max: 64 << 10,
-            batch_bytes_max: 16 << 10,
             uncommitted_bytes_max: 64 << 10,
             pinned_bytes_max: 128 << 10,
             ..ReplicaOptions::default()

@@ -58,12 +58,7 @@ fn wrong_frames_are_not_sent_to_a_lagging_peer() {
 
 #[test]
 fn a_lagging_follower_catches_up_by_reads() {
-    let options = ReplicaOptions {
-        append_bytes_max: 500,
-        in_flight_bytes_max: 1000,
-        batch_bytes_max: 500,
-        ..ReplicaOptions::default()
-    };
+    let options = ReplicaOptions { append_bytes_max: 500, in_flight_bytes_max: 1000, ..ReplicaOptions::default() };
     let mut cluster = start(9, LogId(5), 3, 0, options);
     let leader = cluster.elect_and_settle();
     let lagging = others(leader)[0];

@@ -173,7 +173,6 @@ fn tight_bounds_in_clusters_of_every_size() {
     let options = ReplicaOptions {
         append_bytes_max: 300,
         in_flight_bytes_max: 900,
-        batch_bytes_max: 300,
         uncommitted_bytes_max: 2000,
         pinned_bytes_max: 6000,
         ..options()

@@ -9,6 +9,7 @@ mod chaos;
 mod clients;
 mod cluster;
 mod disks;
+mod distances;
 mod durability;
 mod good_weather;
 mod group_zero;

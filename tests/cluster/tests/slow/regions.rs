@@ -1,0 +1,125 @@
+//! A cluster across regions: far links, leaders near the clients, and a limit for catching up.
+
+use crate::transactions::Writer;
+use dlog_cluster_tests::relay::Relay;
+use dlog_cluster_tests::{Cluster, NodeOptions, Ran, Random, Scrape, Turn, Verb, wait};
+use std::time::Duration;
+
+fn dlog(cluster: &Cluster, line: &str) -> Ran {
+    cluster.dlog(line.split(' ')).args(["--timeout", "60s"]).ok()
+}
+
+fn produce(cluster: &Cluster, topic: &str, lines: &str) {
+    cluster.dlog(["produce", topic, "--timeout", "60s"]).stdin(lines).ok();
+}
+
+#[test]
+fn nodes_that_are_400_ms_apart_form_a_cluster_with_tls_and_replace_a_leader() {
+    const ROUND_TRIP: Duration = Duration::from_millis(400);
+    let turn = Turn::take("regions-far");
+    let mut nodes = ["n1", "n2", "n3"].map(|name| NodeOptions::new(turn.dir(), name));
+    let relays = nodes.each_ref().map(|node| Relay::start(node.peer, ROUND_TRIP));
+    nodes.iter_mut().zip(&relays).for_each(|(node, relay)| node.relay = Some(relay.port()));
+    let mut cluster = Cluster::form_closed(turn.dir(), nodes.into());
+    cluster.create_topic("orders", 1, &["--timeout", "60s"]);
+    produce(&cluster, "orders", "first\n");
+    let leader = cluster.index_of(&cluster.leader_of("orders", 0));
+    cluster.nodes[leader].kill();
+    produce(&cluster, "orders", "second\n");
+    cluster.nodes[leader].start();
+    cluster.nodes[leader].wait_ready();
+    cluster.wait_healthy();
+    assert_eq!(dlog(&cluster, "consume orders").text(), "first\nsecond\n");
+    wait::until_ok("n1 has measured both links", wait::LONG, || {
+        let both = Scrape::of(&cluster.nodes[0]).sum("dlog_peer_round_trip_seconds", "");
+        if both >= 2.0 * ROUND_TRIP.as_secs_f64() { Ok(()) } else { Err(format!("{both} s together")) }
+    });
+    cluster.finish();
+}
+
+/// Waits until a node leads so many logs, with the metadata group and the coordinators.
+fn wait_leads(cluster: &Cluster, node: usize, count: u32) {
+    wait::until_ok(&format!("n{} leads {count} logs", node + 1), wait::LONG, || {
+        let leads = Scrape::of(&cluster.nodes[node]).sum("dlog_partition_leader", "");
+        if leads == f64::from(count) { Ok(()) } else { Err(format!("it leads {leads}")) }
+    });
+}
+
+#[test]
+fn leaders_stay_in_the_preferred_rack_while_it_can_lead() {
+    /// The metadata group, the coordinators, and the topic `old`.
+    const LOGS: u32 = 1 + 32 + 6;
+    let turn = Turn::take("regions-leaders");
+    let mut cluster = Cluster::start_each(turn.dir(), &[&["--rack=far"], &["--rack=near"], &["--rack=near"]]);
+    cluster.wait_healthy();
+    cluster.create_topic("old", 6, &[]);
+    Writer::new(&cluster, "first").commit("old", 0, &["first"]);
+    let changed = dlog(&cluster, "cluster defaults --config leader.racks=nera,near");
+    assert_eq!(changed.text(), "leader.racks=nera,near  (no node is in rack nera)\n");
+    wait_leads(&cluster, 0, 0);
+    let transfer = cluster.dlog("partition transfer old/0 --to n1".split(' ')).run();
+    assert!(transfer.code != Some(0) && transfer.stderr.contains("leader.racks=nera,near prefers n"), "{transfer}");
+    assert_eq!(dlog(&cluster, "consume old --node n1").text(), "first\n");
+
+    cluster.nodes[1].kill();
+    wait_leads(&cluster, 2, LOGS);
+    cluster.nodes[1].start();
+    cluster.wait_healthy();
+
+    cluster.create_topic("own", 3, &["--config", "leader.racks=far"]);
+    wait_leads(&cluster, 0, 3);
+    cluster.nodes[0].kill();
+    produce(&cluster, "own", "without its rack\n");
+    cluster.nodes[0].start();
+    cluster.nodes[0].wait_ready();
+    wait_leads(&cluster, 0, 3);
+    dlog(&cluster, "topic alter own --config leader.racks=");
+    wait_leads(&cluster, 0, 0);
+    dlog(&cluster, "topic alter old --config leader.racks=none");
+    wait_leads(&cluster, 0, 2);
+    cluster.finish();
+}
+
+#[test]
+fn the_limit_for_catching_up_holds_back_no_acknowledgement_and_can_be_raised() {
+    const BACKLOG_BYTES: f64 = 6e6;
+    let turn = Turn::take("regions-throttle");
+    let mut cluster = Cluster::start_each(turn.dir(), &[&["--rack=a"], &["--rack=b"], &["--rack=c"]]);
+    cluster.wait_healthy();
+    cluster.create_topic("orders", 1, &["--config", "leader.racks=a"]);
+    wait::until("n1 leads", wait::LONG, || (cluster.leader_of("orders", 0) == "n1").then_some(()));
+    // At this rate, the backlog takes an hour and a half.
+    dlog(&cluster, "cluster defaults --config replication.throttled.rate=1KiB");
+    let mut random = Random::of_seed(1);
+    let mut line = |_| String::from_iter((0..1000).map(|_| char::from(b'!' + random.below(90) as u8))) + "\n";
+    let backlog = String::from_iter((0..6000).map(&mut line));
+    let sent = |cluster: &Cluster, peer: &str| {
+        Scrape::of(&cluster.nodes[0]).value(&format!("dlog_peer_sent_bytes_total{{peer=\"{peer}\"}}"))
+    };
+
+    cluster.nodes[2].kill();
+    produce(&cluster, "orders", &backlog);
+    cluster.nodes[2].start();
+    cluster.nodes[2].wait_ready();
+    cluster.nodes[1].kill();
+    produce(&cluster, "orders", "only n3 can acknowledge this\n");
+
+    produce(&cluster, "orders", &backlog);
+    let before = sent(&cluster, "n2");
+    cluster.nodes[1].start();
+    cluster.nodes[1].wait_ready();
+    dlog(&cluster, "topic create news --replicas 1");
+    wait::until("n2 knows the new topic", wait::LONG, || {
+        let listed = Verb::new(&cluster.nodes[1].options().client_address(), ["topic", "list"]).run();
+        listed.text().contains("news").then_some(())
+    });
+    produce(&cluster, "orders", "n3 acknowledges this\n");
+    let held = sent(&cluster, "n2") - before;
+    assert!(held < BACKLOG_BYTES / 2.0, "n2 has got {held} bytes");
+    dlog(&cluster, "cluster defaults --config replication.throttled.rate=10MiB");
+    cluster.wait_healthy();
+    assert!(sent(&cluster, "n2") - before > BACKLOG_BYTES / 2.0);
+    assert!(Scrape::of(&cluster.nodes[1]).value("dlog_peer_received_bytes_total{peer=\"n1\"}") > BACKLOG_BYTES / 2.0);
+    assert_eq!(cluster.consume("orders", Some("n2")).len(), 2 * 6000 + 2);
+    cluster.finish();
+}
