@@ -79,6 +79,10 @@ func (f franz) copyInTransactions(topic, name string) error {
 		kgo.TransactionTimeout(5*time.Minute), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 	)...))
 	defer session.Close()
+	// This aborts what an earlier session has left open. Its offsets would block the first poll until it times out.
+	if _, _, err := session.Client().ProducerID(context.Background()); err != nil {
+		return err
+	}
 	for {
 		records := logErrors(session.PollFetches(context.Background()))
 		if err := session.Begin(); err != nil {
