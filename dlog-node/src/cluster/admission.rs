@@ -4,7 +4,7 @@
 use super::registration::command;
 use crate::auth::Caller;
 use crate::cluster::{audit, bootstrap};
-use crate::peer::pool::{chain, connector, endpoint};
+use crate::peer::pool;
 use crate::state::context::NodeContext;
 use crate::state::group_zero::check_level;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
@@ -64,8 +64,7 @@ async fn try_address(context: &NodeContext, request: &JoinRequest) -> Result<(),
     let (address, asked) = (&request.peer_address, &context.config.name);
     let call = async {
         let tls = context.auth.tls_to_peers();
-        let channel =
-            endpoint(address)?.connect_with_connector(connector(tls.as_ref())).await.map_err(|error| chain(&error))?;
+        let channel = pool::connect(address, tls.as_ref()).await?;
         let answer = PeerClient::new(channel).bootstrap(BootstrapRequest::default()).await;
         answer.map(tonic::Response::into_inner).map_err(|status| status.message().to_string())
     };

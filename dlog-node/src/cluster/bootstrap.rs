@@ -4,7 +4,7 @@
 
 use crate::base::errors::StartError;
 use crate::cluster::readiness::Readiness;
-use crate::peer::pool::{chain, connector, endpoint};
+use crate::peer::pool;
 use anyhow::{Context, bail};
 use dlog_core::{BootstrapMember, NodeId, text};
 use dlog_protocol::tls::TlsClient;
@@ -132,8 +132,7 @@ enum Verdict {
 /// Why there is no answer.
 pub async fn ask(state: &BootstrapState, address: &str) -> Result<BootstrapResponse, String> {
     let call = async {
-        let channel =
-            endpoint(address)?.connect_with_connector(connector(state.tls.as_ref())).await.map_err(|e| chain(&e))?;
+        let channel = pool::connect(address, state.tls.as_ref()).await?;
         let request = BootstrapRequest {
             name: state.name.clone(),
             directory_id: state.directory.0.to_vec().into(),

@@ -36,16 +36,8 @@ pub async fn keep_probing(context: Arc<NodeContext>) {
         probes.retain(|_, probe| !probe.is_finished());
         for (node, up_since) in connected {
             let has_failed = links.has_failed(node, now);
-            let is_large = has_failed || look % LOOKS_PER_PROBE == 0;
-            let context = Arc::clone(&context);
-            probes.entry(node).or_insert_with(|| {
-                tokio::spawn(async move {
-                    // After a failure the connection is new, and the large messages of its TLS handshake may be lost.
-                    if (has_failed || probe_small(&context, node, up_since).await) && is_large {
-                        probe_large(&context, node, up_since, has_failed).await;
-                    }
-                })
-            });
+            let probe = probe(Arc::clone(&context), node, up_since, has_failed, look % LOOKS_PER_PROBE == 0);
+            probes.entry(node).or_insert_with(|| tokio::spawn(probe));
         }
         let blocked = links.blocked(now);
         for node in blocked.iter().copied() {
@@ -62,6 +54,14 @@ pub async fn keep_probing(context: Arc<NodeContext>) {
 pub fn echo(context: &NodeContext, request: EchoRequest) -> EchoResponse {
     let suspect_links = context.links.links().suspect(context.clock.now()).len() as u32;
     EchoResponse { padding: request.padding, suspect_links }
+}
+
+async fn probe(context: Arc<NodeContext>, node: NodeId, up_since: Instant, has_failed: bool, is_large_due: bool) {
+    // A failed link gets no small probe first. Its connection is new, and the large messages of the
+    // TLS handshake may be lost.
+    if has_failed || (probe_small(&context, node, up_since).await && is_large_due) {
+        probe_large(&context, node, up_since, has_failed).await;
+    }
 }
 
 /// Measures the round trip. Returns whether the node has answered.

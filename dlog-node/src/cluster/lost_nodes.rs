@@ -1,12 +1,12 @@
 //! Looks for removed nodes at their old addresses, in a cluster that was recovered by force. Survivors
 //! that were recovered apart have one cluster id, and never dial each other.
 
-use crate::peer::pool::endpoint;
+use crate::peer::pool;
 use crate::state::context::NodeContext;
 use crate::state::lost_nodes::Found;
 use dlog_core::NodeId;
+use dlog_protocol::services;
 use dlog_protocol::v1::{EchoRequest, NodeHistory, NodeTrouble};
-use dlog_protocol::{services, tls};
 use dlog_recovery::recoveries_before;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -40,8 +40,7 @@ async fn look_for(context: &NodeContext, node: NodeId, address: &str) {
 
 /// `None` if no node of this cluster answers.
 async fn probe(context: &NodeContext, node: NodeId, address: SocketAddr) -> Option<()> {
-    let channel =
-        tls::connect(&endpoint(&address.to_string()).ok()?, context.auth.tls_to_peers().as_ref()).await.ok()?;
+    let channel = pool::connect(&address.to_string(), context.auth.tls_to_peers().as_ref()).await.ok()?;
     match services::recovery_peer_client(channel.clone()).probe(history(context)).await {
         Ok(answer) => compare(context, answer.get_ref()),
         Err(status) if status.code() == tonic::Code::Unimplemented => {

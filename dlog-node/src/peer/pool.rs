@@ -89,6 +89,14 @@ pub fn connector(tls: Option<&TlsClient>) -> Connector {
     Connector::new(tls, ACCEPT_TIMEOUT)
 }
 
+/// A connection of its own, to a node that may not be a known peer.
+///
+/// # Errors
+/// Says why there is none.
+pub async fn connect(address: &str, tls: Option<&TlsClient>) -> Result<Channel, String> {
+    endpoint(address)?.connect_with_connector(connector(tls)).await.map_err(|error| chain(&error))
+}
+
 impl PeerPool {
     pub fn new(cluster: ClusterId, node: NodeId, book: Arc<AddressBook>, auth: Arc<Auth>) -> PeerPool {
         PeerPool { cluster, node, book, auth, links: Arc::default(), channels: Mutex::default() }
