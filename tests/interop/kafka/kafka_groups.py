@@ -52,15 +52,18 @@ class Confluent(Member):
 class Python(Member):
     name = "kafka-python"
 
+    def subscribe(self, consumer):
+        consumer.subscribe(self.topics)
+
     def consume(self):
         consumer = kafka.KafkaConsumer(
-            *self.topics,
             bootstrap_servers=self.servers.split(","),
             group_id=self.group,
             auto_offset_reset="earliest",
             auto_commit_interval_ms=200,
             **self.options,
         )
+        self.subscribe(consumer)
         while not self.stopping.is_set():
             for records in consumer.poll(timeout_ms=100).values():
                 self.read += [(record.topic, record.partition, record.offset, record.value) for record in records]

@@ -173,6 +173,14 @@ def java_reader(client):
     return type(client.name, (JavaReader,), {})
 
 
+class AssignedPython(kafka_groups.Python):
+    """Commits without being a member. kafka-python 3.0 can leave a rebalance unfinished if its topic comes back
+    meanwhile, and then commits nothing, with Kafka as well."""
+
+    def subscribe(self, consumer):
+        consumer.assign([kafka.TopicPartition(topic, 0) for topic in self.topics])
+
+
 class MadeAnew(unittest.TestCase):
     def send(self, writer, topic, value):
         """Sends until it works: the client may be told once more that the topic is gone."""
@@ -235,7 +243,7 @@ class MadeAnew(unittest.TestCase):
         self.addCleanup(folder.cleanup)
         nodes.dlog(CLUSTER.servers, "topic", "create", topic)
         nodes.dlog(CLUSTER.servers, "produce", topic, stdin=b"old\n" * 100)
-        kinds = (kafka_groups.Confluent, kafka_groups.Python)
+        kinds = (kafka_groups.Confluent, AssignedPython)
         members = [kind(CLUSTER.servers, f"anew-{kind.name}", [topic]) for kind in kinds]
         for member in members:
             self.addCleanup(member.stop)
