@@ -117,9 +117,8 @@ async fn transfer_due(
 
 fn wanted_transfers(context: &NodeContext) -> Vec<WantedTransfer> {
     let catalogue = context.catalogue();
-    // A node that is drained must hand over to somebody.
-    let is_choosy = catalogue.may_lead(context.node_id());
-    let avoided = if is_choosy { context.links.avoided(context.clock.now()) } else { Vec::new() };
+    let is_drained = !catalogue.may_lead(context.node_id());
+    let avoided = context.links.avoided(context.clock.now());
     let connectivity = context.connectivity();
     // It would hand the leadership back. The rank of a node of version 0.7 is unknown.
     let is_worse_off =
@@ -128,10 +127,12 @@ fn wanted_transfers(context: &NodeContext) -> Vec<WantedTransfer> {
     for shard in &context.shards {
         let all = shard.status.lock().expect("no holder panics");
         for (replica, status) in all.iter().filter(|(_, status)| status.progress.role == Role::Leader) {
+            // A drained node must hand its partitions to somebody, but it may keep the metadata group.
+            let must_leave = is_drained && status.log != LogId::GROUP_ZERO;
             let fits = |preferred: ReplicaId| {
                 let mut peers = status.peers.iter().filter(|peer| peer.in_sync && peer.has_room);
-                let is_avoided = avoided.contains(&preferred.node()) || (is_choosy && is_worse_off(preferred.node()));
-                peers.any(|peer| peer.replica == preferred) && !is_avoided
+                let is_avoided = avoided.contains(&preferred.node()) || is_worse_off(preferred.node());
+                peers.any(|peer| peer.replica == preferred) && (must_leave || !is_avoided)
             };
             wanted_transfers.extend(WantedTransfer::of(&catalogue, status.log, *replica, fits));
         }

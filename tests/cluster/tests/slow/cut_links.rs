@@ -125,6 +125,40 @@ fn one_cut_link_loses_no_commit_and_health_names_it() {
 }
 
 #[test]
+fn a_drained_node_keeps_the_metadata_group_while_the_preferred_rack_has_a_cut_link() {
+    const NAME: &str =
+        "slow::cut_links::a_drained_node_keeps_the_metadata_group_while_the_preferred_rack_has_a_cut_link";
+    /// Longer than a transfer to a preferred rack waits.
+    const WATCHED: Duration = Duration::from_secs(9);
+    if !hosts::enter(NAME) {
+        return;
+    }
+    let turn = Turn::take("cut-link-drained");
+    let hosts = Hosts::new(turn.dir(), 3);
+    let mut nodes = Vec::from_iter((0..3).map(|host| hosts.node_options(turn.dir(), host)));
+    nodes.iter_mut().zip(["near", "near", "far"]).for_each(|(node, rack)| node.flags.push(format!("--rack={rack}")));
+    let cluster = Cluster::form(nodes);
+    cluster.wait_healthy();
+    for line in ["cluster defaults --config leader.racks=near", "node drain n3"] {
+        dlog_at(&cluster.nodes[2], line).ok();
+    }
+    cut(&hosts, 0, 1);
+    let mut since = (Value::Null, Instant::now());
+    wait::until("the metadata group stays with the node that reaches all", wait::LONG, || {
+        let status = dlog_at(&cluster.nodes[2], "cluster status -o json").run().json();
+        if status["metadata_term"] != since.0 || status["metadata_leader"] != "n3" {
+            since = (status["metadata_term"].clone(), Instant::now());
+        }
+        (since.1.elapsed() > WATCHED).then_some(())
+    });
+    hosts.heal();
+    wait::until("the preferred rack leads again", wait::LONG, || {
+        metadata_leader(&cluster, 2).filter(|node| *node != 2)
+    });
+    cluster.finish();
+}
+
+#[test]
 fn a_node_that_stays_behind_sends_its_clients_elsewhere() {
     if !hosts::enter("slow::cut_links::a_node_that_stays_behind_sends_its_clients_elsewhere") {
         return;
