@@ -25,15 +25,15 @@ import traceback
 
 import confluent_kafka
 import kafka
-from confluent_kafka import KafkaException, TopicPartition
+from confluent_kafka import KafkaError, KafkaException, TopicPartition
 
 WRITE_EVERY = 0.1
 POLL_FOR = 0.2
 # The second is the usual default, which a transactional producer would raise to the first.
 TRANSACTION_TIMEOUTS = {"transaction.timeout.ms": 300_000, "socket.timeout.ms": 60_000}
 # librdkafka's issue 5511: once a group's old coordinator has left the metadata, send_offsets_to_transaction hangs until
-# any connection changes its state. This setting makes one close.
-AGAINST_HANGING_OFFSETS = {"connections.max.idle.ms": 10_000}
+# any connection changes its state. This setting makes one close, soon enough for a second try.
+AGAINST_HANGING_OFFSETS = {"connections.max.idle.ms": 5000}
 READING = {"enable.auto.commit": False, "auto.offset.reset": "earliest"}
 
 
@@ -60,11 +60,15 @@ def produce(settings, topic, name, partitions):
     say("flushed")
 
 
-def poll(consumer):
+def poll(consumer, assigned=None):
     messages = consumer.consume(1000, POLL_FOR)
-    for message in messages:
-        if message.error():
-            print(message.error(), file=sys.stderr)
+    errors = [message.error() for message in messages if message.error()]
+    for error in errors:
+        print(error, file=sys.stderr)
+    # librdkafka gives up on the committed offsets of an assignment if their coordinator moves meanwhile.
+    if assigned and any(error.code() == KafkaError.NOT_COORDINATOR for error in errors):
+        consumer.assign(assigned)
+        return []
     return [message for message in messages if not message.error()]
 
 
@@ -105,7 +109,7 @@ def copy(settings, topic, name, partitions):
     places = [TopicPartition(topic, partition) for partition in range(partitions)]
     consumer.assign(places)
     while True:
-        if not (messages := poll(consumer)):
+        if not (messages := poll(consumer, places)):
             continue
         try:
             producer.begin_transaction()
