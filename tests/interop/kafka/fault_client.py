@@ -65,7 +65,7 @@ def poll(consumer, assigned=None):
     errors = [message.error() for message in messages if message.error()]
     for error in errors:
         print(error, file=sys.stderr)
-    # librdkafka gives up on the committed offsets of an assignment if their coordinator moves meanwhile.
+    # librdkafka's issue 5586: it gives up on the committed offsets if their coordinator has moved.
     if assigned and any(error.code() == KafkaError.NOT_COORDINATOR for error in errors):
         consumer.assign(assigned)
         return []
