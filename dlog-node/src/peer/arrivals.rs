@@ -30,7 +30,7 @@ pub struct Arrivals {
 
 impl Arrivals {
     /// Adds the arrival times for a message to its `bundle`.
-    pub fn add(&self, message: &PeerMessage, bundle: &mut v1::PeerBundle) {
+    pub fn add(&self, message: &PeerMessage, bundle: &mut v1::StreamBundle) {
         let (Some(first), Some(last)) = (message.entries.first(), message.entries.last()) else { return };
         if last.index > message.commit || matches!(self.agreement.verdict(), Verdict::Differs(_)) {
             return;
@@ -60,7 +60,7 @@ impl Arrivals {
 }
 
 /// The arrival times in a bundle, for replicas of node `own`.
-pub fn unpack(own: NodeId, bundle: &v1::PeerBundle) -> impl Iterator<Item = (ReplicaId, Arrival)> {
+pub fn unpack(own: NodeId, bundle: &v1::StreamBundle) -> impl Iterator<Item = (ReplicaId, Arrival)> {
     let here = bundle.arrivals.iter().filter(move |arrival| ReplicaId(arrival.to).node() == own && arrival.at_ms >= 0);
     here.map(|arrival| {
         let (index, term) = (LogIndex(arrival.index), Term(arrival.term));

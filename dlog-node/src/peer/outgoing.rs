@@ -11,13 +11,14 @@ use super::presence::Presence;
 use crate::auth::{Auth, Transport};
 use crate::base::grouped_log::GroupedLog;
 use crate::base::names::Names;
+use crate::shard::convert;
+use crate::shard::heartbeats::Packer;
 use crate::shard::inbox::{Inbox, ShardMessage};
 use crate::shard::outbox::{OutboxEnd, OutboxItem, Priority};
 use crate::shard::synced::Reported;
-use crate::shard::{convert, heartbeats};
 use dlog_core::{NodeId, limits};
 use dlog_protocol::peer_stream::{BEAT_INTERVAL, MessageReader, MessageWriter, ReadHalf, WriteHalf};
-use dlog_protocol::v1::{Hello, PeerBundle, StateNotice, StreamPriority};
+use dlog_protocol::v1::{Hello, StateNotice, StreamBundle, StreamPriority};
 use dlog_replication::Catalogue;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -162,7 +163,7 @@ impl Outgoing {
         // Sending and receiving go on at the same time: a peer that is cut off accepts no bundle,
         // and only its silence shows it.
         tokio::select! {
-            sent = self.send(queue, &mut bundles) => sent?,
+            sent = self.send(queue, Packer::new(hello.level), &mut bundles) => sent?,
             why = self.receive_notices(&mut notices) => return Err(why.into()),
             error = self.auth.node_refused(&transport) => return Err(error.message.into()),
         }
@@ -185,7 +186,12 @@ impl Outgoing {
     }
 
     /// Sends the queued messages until the queue is closed.
-    async fn send(&self, queue: &mut OutboxEnd, bundles: &mut MessageWriter<WriteHalf>) -> Result<(), String> {
+    async fn send(
+        &self,
+        queue: &mut OutboxEnd,
+        mut packer: Packer,
+        bundles: &mut MessageWriter<WriteHalf>,
+    ) -> Result<(), String> {
         let (mut reported, bytes) = (Reported::default(), self.links.bytes(self.node));
         let mut beat = tokio::time::interval(REPORT_SYNCED_INTERVAL);
         beat.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -193,9 +199,9 @@ impl Outgoing {
             let bundle = tokio::select! {
                 item = queue.next() => match item {
                     Some(item) => {
-                        let bundle = bundle(item, queue, &self.arrivals);
+                        let bundle = bundle(item, queue, &self.arrivals, &mut packer);
                         // Read after the last message was taken: see `synced`.
-                        PeerBundle { synced: self.hello.synced().take_risen(&mut reported), ..bundle }
+                        StreamBundle { synced: self.hello.synced().take_risen(&mut reported), ..bundle }
                     }
                     None => return Ok(()),
                 },
@@ -203,7 +209,7 @@ impl Outgoing {
                     // One of the streams is enough.
                     let reports_synced = self.priority == Priority::Consensus;
                     let synced = if reports_synced { self.hello.synced().take_risen(&mut reported) } else { Vec::new() };
-                    PeerBundle { synced, ..PeerBundle::default() }
+                    StreamBundle { synced, ..StreamBundle::default() }
                 }
             };
             bundles.send(&bundle).await.map_err(|error| ended(&error))?;
@@ -237,14 +243,14 @@ impl Outgoing {
 }
 
 /// A bundle of `first` and further queued messages, up to the size limit.
-fn bundle(first: OutboxItem, queue: &mut OutboxEnd, arrivals: &Arrivals) -> PeerBundle {
-    let mut bundle = PeerBundle::default();
+fn bundle(first: OutboxItem, queue: &mut OutboxEnd, arrivals: &Arrivals, packer: &mut Packer) -> StreamBundle {
+    let (mut bundle, mut heartbeats) = (StreamBundle::default(), Vec::new());
     let mut bytes = 0;
     let mut next = Some(first);
     while let Some(item) = next {
         bytes += item.weight();
         match item {
-            OutboxItem::Heartbeats(heartbeats) => heartbeats::pack(&heartbeats, &mut bundle),
+            OutboxItem::Heartbeats(of_turn) => heartbeats.extend(of_turn),
             OutboxItem::Message(message) => {
                 arrivals.add(&message, &mut bundle);
                 bundle.messages.push(convert::to_wire(message));
@@ -252,5 +258,6 @@ fn bundle(first: OutboxItem, queue: &mut OutboxEnd, arrivals: &Arrivals) -> Peer
         }
         next = queue.try_next_within(FULL_BUNDLE_BYTES.saturating_sub(bytes));
     }
+    packer.pack(heartbeats, &mut bundle);
     bundle
 }

@@ -1,10 +1,14 @@
 //! Heartbeats, and the answers to them, that carry nothing else. With thousands of idle partitions
 //! they are nearly all messages between nodes, so they are small in the queue and travel as columns
-//! of numbers (`docs/developers/decisions/0014-idle-partitions.md`).
+//! of numbers, or as runs of earlier ones (`docs/developers/decisions/0014-idle-partitions.md`).
+
+mod history;
 
 use dlog_consensus::{MessageKind, PeerMessage};
 use dlog_core::{LogId, LogIndex, NodeId, ReplicaId, Term};
 use dlog_protocol::v1;
+use dlog_replication::level::LEVEL_OF_HEARTBEAT_RUNS;
+use history::History;
 
 /// A heartbeat or an answer: a [`PeerMessage`] whose other fields are empty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,47 +51,86 @@ impl From<Heartbeat> for PeerMessage {
     }
 }
 
-/// Adds heartbeats to a bundle. Both ends of the stream know the two nodes, so only the replicas'
-/// numbers travel.
-pub fn pack(heartbeats: &[Heartbeat], bundle: &mut v1::PeerBundle) {
-    for heartbeat in heartbeats {
-        let side = match heartbeat.is_response {
-            true => &mut bundle.heartbeat_responses,
-            false => &mut bundle.heartbeats,
-        };
-        let columns = side.get_or_insert_default();
-        columns.logs.push(heartbeat.log.0);
-        columns.from.push(heartbeat.from.number());
-        columns.to.push(heartbeat.to.number());
-        columns.terms.push(heartbeat.term.0);
-        columns.commits.push(heartbeat.commit.0);
+/// Writes the heartbeats of one connection.
+pub struct Packer {
+    /// Those of heartbeats and of answers. `None` if the peer knows no runs.
+    histories: Option<[History; 2]>,
+}
+
+impl Packer {
+    /// `level` is the one that the peer supports.
+    pub fn new(level: u32) -> Packer {
+        Packer { histories: (level >= LEVEL_OF_HEARTBEAT_RUNS).then(Default::default) }
+    }
+
+    /// Puts all heartbeats of a bundle into it. That bundle must be the next to be sent.
+    pub fn pack(&mut self, all: Vec<Heartbeat>, bundle: &mut v1::StreamBundle) {
+        let (mut responses, mut heartbeats): (Vec<_>, Vec<_>) = all.into_iter().partition(|it| it.is_response);
+        if let Some([of_heartbeats, of_responses]) = &mut self.histories {
+            let unless_empty = |runs: v1::HeartbeatRuns| Some(runs).filter(|runs| !runs.logs.is_empty());
+            let (runs, new) = of_heartbeats.shorten(heartbeats);
+            (bundle.repeated_heartbeats, heartbeats) = (unless_empty(runs), new);
+            let (runs, new) = of_responses.shorten(responses);
+            (bundle.repeated_responses, responses) = (unless_empty(runs), new);
+        }
+        (bundle.heartbeats, bundle.heartbeat_responses) = (columns(&heartbeats), columns(&responses));
     }
 }
 
-/// All heartbeats of a bundle that came from `peer` to node `own`.
-///
-/// # Errors
-/// A text, if the columns don't have the same length.
-pub fn unpack(peer: NodeId, own: NodeId, bundle: &v1::PeerBundle) -> Result<Vec<Heartbeat>, String> {
-    let mut heartbeats = Vec::new();
-    for (columns, is_response) in [(&bundle.heartbeats, false), (&bundle.heartbeat_responses, true)] {
-        let Some(columns) = columns else { continue };
+/// Both ends of the stream know the two nodes, so only the replicas' numbers travel.
+fn columns(heartbeats: &[Heartbeat]) -> Option<v1::Heartbeats> {
+    (!heartbeats.is_empty()).then(|| v1::Heartbeats {
+        logs: heartbeats.iter().map(|it| it.log.0).collect(),
+        from: heartbeats.iter().map(|it| it.from.number()).collect(),
+        to: heartbeats.iter().map(|it| it.to.number()).collect(),
+        terms: heartbeats.iter().map(|it| it.term.0).collect(),
+        commits: heartbeats.iter().map(|it| it.commit.0).collect(),
+    })
+}
+
+/// Reads the heartbeats of one connection.
+pub struct Unpacker {
+    peer: NodeId,
+    own: NodeId,
+    /// Those of heartbeats and of answers.
+    histories: [History; 2],
+}
+
+impl Unpacker {
+    /// For a connection from `peer` to node `own`.
+    pub fn new(peer: NodeId, own: NodeId) -> Unpacker {
+        Unpacker { peer, own, histories: Default::default() }
+    }
+
+    /// Takes all heartbeats out of the next bundle.
+    ///
+    /// # Errors
+    /// A text, if they are invalid. Later bundles of the connection can't be read then.
+    pub fn unpack(&mut self, bundle: &mut v1::StreamBundle) -> Result<Vec<Heartbeat>, String> {
+        let heartbeats = self.of_columns(bundle.heartbeats.take().unwrap_or_default(), false)?;
+        let responses = self.of_columns(bundle.heartbeat_responses.take().unwrap_or_default(), true)?;
+        let [of_heartbeats, of_responses] = &mut self.histories;
+        let mut all = of_heartbeats.expand(&bundle.repeated_heartbeats.take().unwrap_or_default(), heartbeats)?;
+        all.extend(of_responses.expand(&bundle.repeated_responses.take().unwrap_or_default(), responses)?);
+        Ok(all)
+    }
+
+    fn of_columns(&self, columns: v1::Heartbeats, is_response: bool) -> Result<Vec<Heartbeat>, String> {
         let count = columns.logs.len();
         let others = [columns.from.len(), columns.to.len(), columns.terms.len(), columns.commits.len()];
         if others != [count; 4] {
             return Err(format!("a bundle of {count} heartbeats has columns of the lengths {others:?}"));
         }
-        heartbeats.reserve(count);
-        heartbeats.extend((0..count).map(|at| Heartbeat {
+        let heartbeat = |at: usize| Heartbeat {
             log: LogId(columns.logs[at]),
-            from: ReplicaId::new(peer, columns.from[at]),
-            to: ReplicaId::new(own, columns.to[at]),
+            from: ReplicaId::new(self.peer, columns.from[at]),
+            to: ReplicaId::new(self.own, columns.to[at]),
             term: Term(columns.terms[at]),
             commit: LogIndex(columns.commits[at]),
             is_response,
-        }));
+        };
+        Ok((0..count).map(heartbeat).collect())
     }
-    Ok(heartbeats)
 }
 
 #[cfg(test)]
@@ -113,17 +156,20 @@ mod tests {
 
     proptest! {
         #[test]
-        fn they_are_the_same_at_the_other_end(sent in prop::collection::vec(any_heartbeat(), 0..20)) {
-            let mut bundle = v1::PeerBundle::default();
-            pack(&sent, &mut bundle);
-            let mut came = unpack(PEER, OWN, &bundle).expect("columns of one length");
-            prop_assert_eq!(came.len(), sent.len());
+        fn they_are_the_same_at_the_other_end(sent in prop::collection::vec(any_heartbeat(), 1..20), level in 8..10u32) {
+            let (mut packer, mut unpacker) = (Packer::new(level), Unpacker::new(PEER, OWN));
             // Questions come before answers, each in their order.
-            let mut sent = sent;
-            sent.sort_by_key(|heartbeat| heartbeat.is_response);
-            prop_assert_eq!(&came, &sent);
-            came.retain(|heartbeat| Heartbeat::of(&PeerMessage::from(*heartbeat)) != Some(*heartbeat));
-            prop_assert!(came.is_empty(), "changed on the way through a message: {:?}", came);
+            let mut expected = sent.clone();
+            expected.sort_by_key(|heartbeat| heartbeat.is_response);
+            for is_repeated in [false, true] {
+                let mut bundle = v1::StreamBundle::default();
+                packer.pack(sent.clone(), &mut bundle);
+                let has_runs = bundle.repeated_heartbeats.is_some() || bundle.repeated_responses.is_some();
+                prop_assert_eq!(has_runs, is_repeated && level == 9, "version 0.7 gets no runs");
+                prop_assert_eq!(&unpacker.unpack(&mut bundle).expect("a valid bundle"), &expected);
+            }
+            expected.retain(|heartbeat| Heartbeat::of(&PeerMessage::from(*heartbeat)) != Some(*heartbeat));
+            prop_assert!(expected.is_empty(), "changed on the way through a message: {:?}", expected);
         }
     }
 
@@ -156,7 +202,7 @@ mod tests {
     fn uneven_columns_are_refused() {
         let columns =
             v1::Heartbeats { logs: vec![1, 2], from: vec![1, 2], to: vec![1, 2], terms: vec![1], commits: vec![1, 2] };
-        let bundle = v1::PeerBundle { heartbeats: Some(columns), ..Default::default() };
-        assert!(unpack(PEER, OWN, &bundle).is_err());
+        let mut bundle = v1::StreamBundle { heartbeats: Some(columns), ..Default::default() };
+        assert!(Unpacker::new(PEER, OWN).unpack(&mut bundle).is_err());
     }
 }

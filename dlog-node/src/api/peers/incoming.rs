@@ -5,7 +5,7 @@ use super::Formed;
 use crate::auth::Transport;
 use crate::peer::hello::{Admitted, HelloRefusal};
 use crate::peer::{arrivals, copies, removed, state};
-use crate::shard::heartbeats::{self, Heartbeat};
+use crate::shard::heartbeats::{Heartbeat, Unpacker};
 use crate::shard::inbox::{FromPeers, Inbox};
 use crate::shard::{convert, shard_of};
 use crate::state::context::NodeContext;
@@ -14,7 +14,7 @@ use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{LogId, NodeId};
 use dlog_protocol::peer_stream::{self, BEAT_INTERVAL, Halves};
 use dlog_protocol::status::to_message;
-use dlog_protocol::v1::{self, PeerBundle, PeerNotice};
+use dlog_protocol::v1::{self, PeerBundle, PeerNotice, StreamBundle};
 use dlog_protocol::wire::Wire;
 use dlog_replication::connectivity::PeerState;
 use std::net::IpAddr;
@@ -136,11 +136,12 @@ async fn carry(formed: &Formed, peer: Admitted, first: PeerBundle, (mut bundles,
     let (refusals, mut refused) = mpsc::channel(NOTICES_QUEUED);
     let bytes = formed.context.links.bytes(peer.node);
     let hear = async {
-        while let Ok(Some(bundle)) = bundles.next::<PeerBundle>().await {
+        let mut unpacker = Unpacker::new(peer.node, formed.context.node_id());
+        while let Ok(Some(bundle)) = bundles.next::<StreamBundle>().await {
             bytes.received.fetch_add(bundles.take_count(), Ordering::Relaxed);
             // Record how far the peer has synced before acting on messages that depend on it.
             formed.hello.note_synced(peer, &bundle.synced);
-            if !deliver(&formed.context, peer.node, bundle, &inboxes, &refusals).await {
+            if !deliver(&formed.context, peer.node, bundle, &mut unpacker, &inboxes, &refusals).await {
                 break;
             }
         }
@@ -195,11 +196,12 @@ impl Told {
     }
 }
 
-/// Passes a bundle's messages to their shards. Returns `false` if this node is shutting down.
+/// Passes a bundle's messages to their shards. Returns `false` if the stream must end.
 async fn deliver(
     context: &NodeContext,
     peer: NodeId,
-    bundle: PeerBundle,
+    mut bundle: StreamBundle,
+    unpacker: &mut Unpacker,
     inboxes: &[Inbox],
     refusals: &mpsc::Sender<PeerNotice>,
 ) -> bool {
@@ -208,15 +210,11 @@ async fn deliver(
     let share = bundle.messages.len() / inboxes.len();
     let empty = |_| FromPeers { messages: Vec::with_capacity(share), ..FromPeers::default() };
     let mut by_shard: Vec<FromPeers> = inboxes.iter().map(empty).collect();
-    match heartbeats::unpack(peer, own, &bundle) {
-        Ok(heartbeats) => {
-            for heartbeat in heartbeats {
-                let messages = &mut by_shard[shard_of(heartbeat.to(), inboxes.len())];
-                messages.bytes += Heartbeat::WEIGHT;
-                messages.heartbeats.push(heartbeat);
-            }
-        }
-        Err(text) => refuse(None, text),
+    let Ok(heartbeats) = unpacker.unpack(&mut bundle).map_err(|text| refuse(None, text)) else { return false };
+    for heartbeat in heartbeats {
+        let messages = &mut by_shard[shard_of(heartbeat.to(), inboxes.len())];
+        messages.bytes += Heartbeat::WEIGHT;
+        messages.heartbeats.push(heartbeat);
     }
     for arrival in arrivals::unpack(own, &bundle) {
         by_shard[shard_of(arrival.0, inboxes.len())].arrivals.push(arrival);

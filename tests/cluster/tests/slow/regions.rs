@@ -3,7 +3,7 @@
 use crate::transactions::Writer;
 use dlog_cluster_tests::relay::Relay;
 use dlog_cluster_tests::{Cluster, NodeOptions, Ran, Random, Scrape, Turn, Verb, wait};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 fn dlog(cluster: &Cluster, line: &str) -> Ran {
     cluster.dlog(line.split(' ')).args(["--timeout", "60s"]).ok()
@@ -121,5 +121,26 @@ fn the_limit_for_catching_up_holds_back_no_acknowledgement_and_can_be_raised() {
     assert!(sent(&cluster, "n2") - before > BACKLOG_BYTES / 2.0);
     assert!(Scrape::of(&cluster.nodes[1]).value("dlog_peer_received_bytes_total{peer=\"n1\"}") > BACKLOG_BYTES / 2.0);
     assert_eq!(cluster.consume("orders", Some("n2")).len(), 2 * 6000 + 2);
+    cluster.finish();
+}
+
+#[test]
+fn idle_partitions_add_next_to_no_traffic() {
+    /// The heartbeats of 300 partitions have about 50,000 bytes a second.
+    const RATE_MAX: f64 = 10_000.0;
+    let turn = Turn::take("regions-idle");
+    let cluster = Cluster::start(&turn, 3);
+    cluster.create_topic("idle", 300, &["--timeout", "60s"]);
+    cluster.wait_healthy();
+    let total = |name| cluster.nodes.iter().map(|node| Scrape::of(node).sum(name, "")).sum::<f64>();
+    wait::until_ok("the nodes keep their leaders with few bytes", wait::LONG, || {
+        let (since, sent) = (Instant::now(), total("dlog_peer_sent_bytes_total"));
+        let elections = total("dlog_elections_started_total");
+        // It is longer than any election timeout.
+        std::thread::sleep(Duration::from_secs(2));
+        let rate = (total("dlog_peer_sent_bytes_total") - sent) / since.elapsed().as_secs_f64();
+        let elections = total("dlog_elections_started_total") - elections;
+        if rate < RATE_MAX && elections == 0.0 { Ok(()) } else { Err(format!("{rate} B/s, {elections} elections")) }
+    });
     cluster.finish();
 }
