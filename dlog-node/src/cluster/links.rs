@@ -15,7 +15,7 @@ use tokio::task::JoinHandle;
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// A link without failures gets a large probe at one of this many looks.
 const LOOKS_PER_PROBE: u64 = 5;
-/// Just more than a jumbo frame holds, since these probes are half of an idle cluster's traffic.
+/// Just more than a jumbo frame holds, since these probes are most of an idle cluster's traffic.
 const LARGE_BYTES: usize = 9216;
 /// A peer that takes longer for a small probe is busy, so a large one would show nothing.
 const SMALL_TIMEOUT: Duration = Duration::from_millis(700);

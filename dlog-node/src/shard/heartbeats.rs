@@ -156,7 +156,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn they_are_the_same_at_the_other_end(sent in prop::collection::vec(any_heartbeat(), 1..20), level in 8..10u32) {
+        fn they_are_the_same_at_the_other_end(sent in prop::collection::vec(any_heartbeat(), 0..20), level in 8..10u32) {
             let (mut packer, mut unpacker) = (Packer::new(level), Unpacker::new(PEER, OWN));
             // Questions come before answers, each in their order.
             let mut expected = sent.clone();
@@ -165,7 +165,7 @@ mod tests {
                 let mut bundle = v1::StreamBundle::default();
                 packer.pack(sent.clone(), &mut bundle);
                 let has_runs = bundle.repeated_heartbeats.is_some() || bundle.repeated_responses.is_some();
-                prop_assert_eq!(has_runs, is_repeated && level == 9, "version 0.7 gets no runs");
+                prop_assert_eq!(has_runs, is_repeated && level == 9 && !sent.is_empty(), "version 0.7 gets no runs");
                 prop_assert_eq!(&unpacker.unpack(&mut bundle).expect("a valid bundle"), &expected);
             }
             expected.retain(|heartbeat| Heartbeat::of(&PeerMessage::from(*heartbeat)) != Some(*heartbeat));
