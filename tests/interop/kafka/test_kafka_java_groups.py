@@ -126,8 +126,7 @@ class JavaGroups(unittest.TestCase):
                 dlog("produce", name, stdin=b"old\n" * 10)
                 read_until(10, "earliest")
                 dlog("topic", "trim", name, "--to", "latest", "--yes")
-                [partition] = json.loads(dlog("partition", "list", name, "-o", "json"))
-                follower = next(node for node in partition["replicas"] if node != partition["leader"])
+                follower = min(CLUSTER.addresses.keys() - {CLUSTER.leader(name)})
                 dlog("partition", "transfer", f"{name}/0", "--to", follower, "--wait")
                 dlog("produce", name, stdin=b"new\n" * 5)
                 # With Java's default, a reset would skip the five.

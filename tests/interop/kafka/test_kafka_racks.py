@@ -87,7 +87,7 @@ class NearestReplica(unittest.TestCase):
             self.written += values if end == writer.commit else []
         writer.close()
         nodes.until(lambda: self.first_of("tier", "status")["local_start"] > 400, "old records are dropped")
-        self.follower = min(self.cluster.addresses.keys() - {self.first_of("partition", "list")["leader"]})
+        self.follower = min(self.cluster.addresses.keys() - {self.cluster.leader(TOPIC)})
         self.others = sorted(self.cluster.addresses.keys() - {self.follower})
         self.servers = ",".join(self.cluster.addresses[name] for name in self.others)
 

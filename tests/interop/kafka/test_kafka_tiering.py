@@ -31,10 +31,6 @@ def dlog(*arguments, **more):
     return nodes.dlog(CLUSTER.servers, *arguments, **more)
 
 
-def leader(topic):
-    return json.loads(dlog("partition", "list", topic, "--output", "json"))[0]["leader"]
-
-
 def status(topic):
     return json.loads(dlog("tier", "status", topic, "--output", "json"))[0]
 
@@ -45,7 +41,7 @@ def produce(topic, offsets):
 
 
 def move_leader(topic):
-    other = min(CLUSTER.addresses.keys() - {leader(topic)})
+    other = min(CLUSTER.addresses.keys() - {CLUSTER.leader(topic)})
     CLUSTER.when_safe("partition", "transfer", f"{topic}/0", "--to", other, "--wait")
 
 
@@ -80,7 +76,7 @@ def ask(topic, key, version, **given):
     request = kafka_requests.encode(
         key, version, lambda name, kind: topic.encode() if kind == "string" else values.get(name, 0)
     )
-    with kafka_requests.send(CLUSTER.addresses[leader(topic)], request) as connection:
+    with kafka_requests.send(CLUSTER.addresses[CLUSTER.leader(topic)], request) as connection:
         after_name = kafka_requests.answer(connection).partition(topic.encode())[2]
     is_flexible = kafka_requests.within(version, kafka_requests.REQUESTS[key]["flexibleVersions"])
     return after_name[5 if is_flexible else 8 :]

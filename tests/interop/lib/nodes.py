@@ -108,10 +108,17 @@ class Nodes:
         self.processes[name].wait()
         return name
 
+    def leader(self, topic):
+        """Who leads partition 0 of a topic. Nobody does while a leadership moves, as it does after a node's start."""
+        deadline = time.monotonic() + READY_WITHIN
+        while not (name := json.loads(dlog(self.servers, "partition", "list", topic, "--output", "json"))[0]["leader"]):
+            assert time.monotonic() < deadline, f"{topic} has no leader"
+            time.sleep(0.05)
+        return name
+
     def kill_leader(self, topic):
         """Kills who leads partition 0 of a topic; returns its name."""
-        partitions = json.loads(dlog(self.servers, "partition", "list", topic, "--output", "json"))
-        return self.kill(partitions[0]["leader"])
+        return self.kill(self.leader(topic))
 
     def start_again(self, name):
         self.start(name)
