@@ -4,6 +4,7 @@
 #   scripts/bench.sh SUITE [ARG…]     with PROFILE=perf it is built much sooner after an edit
 #
 #   cluster        three nodes beside Kafka and the raw disk; --help lists its parts
+#   counts         instructions, allocations, copies and system calls for each batch (needs valgrind)
 #   compaction     a pass over 2 GB, beside Kafka's cleaner
 #   transactions   Java and librdkafka, beside three Kafka brokers
 #   groups         rebalances beside Kafka (needs Java and Maven)
