@@ -12,6 +12,7 @@ mod rows;
 mod tls;
 mod versus;
 mod volumes;
+mod warm_up;
 
 pub use rows::{chart, published, tables};
 

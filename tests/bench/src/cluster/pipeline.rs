@@ -4,7 +4,7 @@
 //! Samples are named `SYSTEM.pipeline.LOAD`.
 
 use super::brokers::Brokers;
-use super::{field, programs, rest};
+use super::{field, programs, rest, warm_up};
 use crate::report::Row;
 use crate::report::Target::{self, AtLeast, AtMost};
 use crate::samples::Samples;
@@ -137,9 +137,10 @@ pub fn kafka(bench: &Bench, samples: &mut Samples) -> Result<()> {
     let other = Brokers::kafka(&scratch.path("kafka"), &[])?;
     let pipeline = Pipeline { program: programs::pipeline(&scratch)?, bench, scratch: &scratch };
     // A JVM compiles the code that is called often.
-    for load in [SMALL, FULL, ONE, SMALL, SMALL, SMALL] {
+    for load in [SMALL, ONE, SMALL, SMALL, SMALL] {
         pipeline.measure(&other, &load)?;
     }
+    pipeline.until_steady(&other, &[FULL])?;
     pipeline.compare(("kafka", other), samples)
 }
 
@@ -178,6 +179,14 @@ impl Pipeline<'_> {
         Ok(())
     }
 
+    /// Warms Kafka up with these loads at full speed. Each counts alike, whatever its records' size.
+    pub fn until_steady(&self, brokers: &Brokers, loads: &[Load]) -> Result<()> {
+        warm_up::until_steady(self.bench.scale, || {
+            let rates = loads.iter().map(|load| field(&self.measure(brokers, load)?, "records_per_s"));
+            Ok(rates.product::<Result<f64>>()?.powf(1.0 / loads.len() as f64))
+        })
+    }
+
     /// Runs all rounds of a load, in the order A, B, B, A.
     pub fn alternate(
         &self,
@@ -190,6 +199,9 @@ impl Pipeline<'_> {
             for (system, brokers) in &*systems {
                 let output = round(brokers)?;
                 eprintln!("  {} on {system}: {output}", load.name);
+                if let Some(cpu) = output["cpu_us"].as_f64() {
+                    samples.add(format!("{system}.pipeline.{}.cpu", load.name), cpu);
+                }
                 samples.add(format!("{system}.pipeline.{}", load.name), field(&output, load.figure.0)?);
                 if load.neighbour == Neighbour::BulkLoad {
                     samples.add(format!("{system}.pipeline.neighbour"), field(&output, "neighbour")?);

@@ -26,14 +26,14 @@ const FLIGHTS: Load = Load {
     round_ms: 15_000,
     neighbour: Neighbour::None,
     figure: ("records_per_s", "records/s"),
-    goal: AtLeast(2.0),
+    goal: AtLeast(1.4),
 };
 const STEADY_FLIGHTS: Load = Load {
     name: "steady-flights",
     label: "CPU for one of them at 20,000/s, 4 producers, 2 consumers",
     flags: "-batch-bytes 16384 -linger 5ms -flights -lz4 -in-flight 32768 -rate 20000 -producers 4 -readers 2",
     figure: ("cpu_us", "µs"),
-    goal: AtMost(0.4),
+    goal: AtMost(0.5),
     ..FLIGHTS
 };
 const PRODUCERS: Load = Load {
@@ -41,6 +41,7 @@ const PRODUCERS: Load = Load {
     label: "CPU for a record of 50 producers at 2,000/s, 100 partitions",
     partitions: 100,
     flags: "-batch-bytes 16384 -linger 5ms -rate 2000 -producers 50 -in-flight 512",
+    goal: AtMost(0.33),
     ..STEADY_FLIGHTS
 };
 const DELAY: Load = Load {
@@ -48,7 +49,7 @@ const DELAY: Load = Load {
     label: "From sending to reading at 10,000/s, 100 partitions, p99",
     flags: "-batch-bytes 16384 -linger 5ms -rate 10000",
     figure: ("read_p99_ms", "ms"),
-    goal: AtMost(0.08),
+    goal: AtMost(0.06),
     ..PRODUCERS
 };
 const RETENTION: Load = Load {
@@ -57,7 +58,7 @@ const RETENTION: Load = Load {
     topic_settings: &[("retention.ms", "10000"), ("segment.ms", "5000")],
     flags: "-batch-bytes 16384 -linger 5ms",
     round_ms: 30_000,
-    goal: AtLeast(3.0),
+    goal: AtLeast(2.5),
     ..FLIGHTS
 };
 const WIDE_RETENTION: Load = Load {
@@ -65,7 +66,7 @@ const WIDE_RETENTION: Load = Load {
     label: "The same on 200, with batches of up to 1 MB",
     partitions: 200,
     flags: "-linger 20ms",
-    goal: AtLeast(3.5),
+    goal: AtLeast(3.3),
     ..RETENTION
 };
 const WITH_CONSUMERS: [Load; 6] = [FLIGHTS, STEADY_FLIGHTS, PRODUCERS, DELAY, RETENTION, WIDE_RETENTION];
@@ -73,7 +74,7 @@ const BACKLOG: Load = Load {
     name: "backlog",
     label: "Reading a backlog that is not in the page cache",
     flags: "-batch-bytes 16384 -linger 5ms -readers 0 -for 3m",
-    goal: AtLeast(3.0),
+    goal: AtLeast(1.8),
     ..FLIGHTS
 };
 const PERF_TEST: Load = Load {
@@ -88,8 +89,11 @@ const PERF_TEST: Load = Load {
 
 pub fn rows(system: [&str; 2]) -> Vec<Row> {
     let loads = WITH_CONSUMERS.iter().chain([&BACKLOG, &PERF_TEST]);
-    let memory = pipeline::row(system, "Peak memory of a node in these loads", "MiB", MEMORY, Target::None);
-    loads.map(|load| pipeline::row(system, load.label, load.figure.1, load.name, load.goal)).chain([memory]).collect()
+    let row = |load: &Load| pipeline::row(system, load.label, load.figure.1, load.name, load.goal);
+    let mut rows = Vec::from_iter(loads.map(row));
+    rows.insert(4, pipeline::row(system, "CPU for one of these records", "µs", "delay.cpu", AtMost(0.6)));
+    rows.push(pipeline::row(system, "Peak memory of a node in these loads", "MiB", MEMORY, Target::None));
+    rows
 }
 
 /// Compares this version with another binary, or else with Kafka.
@@ -119,9 +123,10 @@ pub fn compare(bench: &Bench, other: Option<&Path>, samples: &mut Samples) -> Re
 /// A JVM compiles the code that is called often, and a steady load leaves it the time for that.
 fn warm_kafka(pipeline: &Pipeline, tls: &Tls) -> Result<Brokers> {
     let brokers = Brokers::kafka_with(&pipeline.scratch.path("kafka"), Some(tls), &[])?;
-    for load in [FLIGHTS, Load { round_ms: 90_000, ..STEADY_FLIGHTS }, PRODUCERS, DELAY, FLIGHTS] {
+    for load in [FLIGHTS, Load { round_ms: 90_000, ..STEADY_FLIGHTS }, PRODUCERS, DELAY] {
         pipeline.measure(&brokers, &load)?;
     }
+    pipeline.until_steady(&brokers, &[FLIGHTS, RETENTION])?;
     Ok(brokers)
 }
 

@@ -6,7 +6,7 @@ mod clients;
 pub mod loads;
 
 use super::brokers::Brokers;
-use super::{NODES, field, programs, raw_writers};
+use super::{NODES, field, programs, raw_writers, warm_up};
 use crate::disk::Layout;
 use crate::samples::{Samples, median};
 use crate::scratch::Scratch;
@@ -101,16 +101,19 @@ impl<'a> Versus<'a> {
         for _ in 0..bench.scale.pick(WARM_UP_PASSES, 1) {
             versus.warm_up(KAFKA, &loads::WARM_UP)?;
         }
+        warm_up::until_steady(bench.scale, || versus.warm_up(KAFKA, &[(loads::BULK, RATE_ROUND_MS)]))?;
         Ok(versus)
     }
 
-    fn warm_up(&mut self, system: System, loads: &[(Load, u64)]) -> Result<()> {
+    /// Returns the figure of the last load.
+    fn warm_up(&mut self, system: System, loads: &[(Load, u64)]) -> Result<f64> {
         self.clusters[system.cluster].create_topic(system.name, loads::BULK.partitions, &[]);
+        let mut figure = 0.0;
         for (load, ms) in loads {
-            self.run("warm-up", system, load, load.settings[0], *ms)?;
+            figure = field(&self.run("warm-up", system, load, load.settings[0], *ms)?, load.figure.0)?;
         }
         self.clear();
-        Ok(())
+        Ok(figure)
     }
 
     fn clear(&self) {

@@ -7,7 +7,7 @@ pub mod rows;
 
 use super::brokers::Brokers;
 use super::pipeline::Pipeline;
-use super::{NODES, field, programs};
+use super::{NODES, field, programs, warm_up};
 use crate::report::Target::{self, AtLeast, AtMost};
 use crate::samples::Samples;
 use crate::{Bench, Result};
@@ -91,7 +91,9 @@ fn compare(bench: &Bench, systems: &[(&str, System)], disk: Disk, samples: &mut 
         on_disks(bench, system, disk, |run| {
             for load in disk.loads {
                 let repeats = if load.rate == 0 { bench.scale.pick(disk.repeats, 1) } else { 1 };
-                (0..repeats).try_for_each(|_| run.measure(load, disk, &load.sample(name, disk), samples))?;
+                for _ in 0..repeats {
+                    run.measure(load, disk, &load.sample(name, disk), samples)?;
+                }
             }
             samples.add(format!("{name}.volumes.memory"), run.peak_mib());
             Ok(())
@@ -153,8 +155,12 @@ fn on_disks(bench: &Bench, system: System, disk: Disk, work: impl FnOnce(&mut Ru
     let pipeline = Pipeline { program: programs::pipeline(&scratch)?, bench, scratch: &scratch };
     let mut run = Run { brokers, devices, pipeline };
     // A JVM compiles its code, and dlog creates its journal's files.
-    let warm_up = if disk.mb_per_second == SMALL.mb_per_second { LOADS[0] } else { LOADS[2] };
-    (0..warm_ups).try_for_each(|_| run.measure(&warm_up, disk, "warm-up", &mut Samples::default()))?;
+    let load = if disk.mb_per_second == SMALL.mb_per_second { LOADS[0] } else { LOADS[2] };
+    let warm_up = |load| run.measure(load, disk, "warm-up", &mut Samples::default());
+    (0..warm_ups).try_for_each(|_| warm_up(&load).map(drop))?;
+    if matches!(system, System::Kafka) {
+        warm_up::until_steady(bench.scale, || warm_up(&LOADS[3]))?;
+    }
     work(&mut run)
 }
 
@@ -183,12 +189,14 @@ impl Run<'_> {
         self.pipeline.run(&self.brokers, "measured", &flags)
     }
 
-    fn measure(&self, load: &Load, disk: Disk, name: &str, samples: &mut Samples) -> Result<()> {
+    /// Returns the load's figure.
+    fn measure(&self, load: &Load, disk: Disk, name: &str, samples: &mut Samples) -> Result<f64> {
         self.create_topic(load);
         let written = || self.devices.as_ref().map(Devices::written).transpose();
         let (before, output, after) = (written()?, self.load(load, disk.round_ms, ""), written()?);
         eprintln!("  {name}: {output}");
-        samples.add(name, field(&output, if load.rate == 0 { "records_per_s" } else { "read_p99_ms" })?);
+        let figure = field(&output, if load.rate == 0 { "records_per_s" } else { "read_p99_ms" })?;
+        samples.add(name, figure);
         if let Some((before, after)) = before.zip(after) {
             let bytes = field(&output, "records")? * 1024.0 * NODES.len() as f64;
             samples.add(format!("{name}.bytes"), (after[0] - before[0]) / bytes);
@@ -196,7 +204,7 @@ impl Run<'_> {
         }
         self.brokers.delete_topics();
         self.brokers.wait_empty();
-        Ok(())
+        Ok(figure)
     }
 
     fn peak_mib(&self) -> f64 {
