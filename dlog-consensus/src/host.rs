@@ -175,6 +175,13 @@ pub struct Host {
 /// The outputs of a host's replicas, each with its replica.
 pub type HostOutputs = Vec<(ReplicaId, Output)>;
 
+fn pass_on(replica: ReplicaId, outputs: &mut Vec<Output>, out: &mut HostOutputs) {
+    // Half of all steps have no output.
+    if !outputs.is_empty() {
+        out.extend(outputs.drain(..).map(|output| (replica, output)));
+    }
+}
+
 impl Host {
     /// An empty host. `seed` must differ between two starts of a node.
     pub fn new(seed: u64) -> Host {
@@ -245,7 +252,7 @@ impl Host {
         created.set_disk(self.disk);
         created.set_topology(Arc::clone(&self.topology));
         self.replicas.insert(replica, Slot::new(created, &mut self.timers));
-        out.extend(self.scratch.drain(..).map(|output| (replica, output)));
+        pass_on(replica, &mut self.scratch, out);
         Ok(())
     }
 
@@ -255,11 +262,11 @@ impl Host {
         if let Some(mut gone) = self.replicas.remove(&replica) {
             gone.clear_commit_notice(&mut self.timers);
             gone.replica.delete(ended, &mut self.scratch);
-            out.extend(self.scratch.drain(..).map(|output| (replica, output)));
+            pass_on(replica, &mut self.scratch, out);
         }
         if let Some(gone) = self.damaged.remove(&replica) {
             gone.delete(ended, &mut self.scratch);
-            out.extend(self.scratch.drain(..).map(|output| (replica, output)));
+            pass_on(replica, &mut self.scratch, out);
         }
     }
 
@@ -284,7 +291,7 @@ impl Host {
         let Some(target) = self.replicas.get_mut(&replica) else { return self.step_damaged(replica, input, out) };
         let withheld = target.withheld(self.timers.ticks);
         target.step(now, withheld, input, &mut self.timers, &mut self.scratch);
-        out.extend(self.scratch.drain(..).map(|output| (replica, output)));
+        pass_on(replica, &mut self.scratch, out);
         true
     }
 
@@ -295,19 +302,23 @@ impl Host {
         if target.is_done() && !was_done {
             self.scratch.push(Output::Intact);
         }
-        out.extend(self.scratch.drain(..).map(|output| (replica, output)));
+        pass_on(replica, &mut self.scratch, out);
         true
     }
 
     /// Routes a peer's message. The caller has checked that the sender belongs to the authenticated
     /// peer node. Returns `false` if the receiver isn't on this host.
     pub fn receive(&mut self, now: MonotonicTime, message: PeerMessage, out: &mut HostOutputs) -> bool {
-        if let Some(place) = self.replicas.get_mut(&message.to)
-            && place.hear(&message, &mut self.timers, out)
-        {
-            return true;
+        let replica = message.to;
+        let Some(target) = self.replicas.get_mut(&replica) else {
+            return self.step_damaged(replica, Input::Peer(message), out);
+        };
+        if !target.hear(&message, &mut self.timers, out) {
+            let withheld = target.withheld(self.timers.ticks);
+            target.step(now, withheld, Input::Peer(message), &mut self.timers, &mut self.scratch);
+            pass_on(replica, &mut self.scratch, out);
         }
-        self.step(now, message.to, Input::Peer(message), out)
+        true
     }
 
     /// The connection to a node broke. Informs every replica whose log has a member on that node.
@@ -358,7 +369,7 @@ impl Host {
         for (id, place) in &mut self.replicas {
             let withheld = place.withheld(self.timers.ticks);
             place.step(now, withheld, input.clone(), &mut self.timers, &mut self.scratch);
-            out.extend(self.scratch.drain(..).map(|output| (*id, output)));
+            pass_on(*id, &mut self.scratch, out);
         }
     }
 
@@ -377,7 +388,7 @@ impl Host {
             }
             let withheld = place.withheld(before);
             place.step(now, withheld, Input::Tick, &mut self.timers, &mut self.scratch);
-            out.extend(self.scratch.drain(..).map(|output| (id, output)));
+            pass_on(id, &mut self.scratch, out);
         }
         let damaged: Vec<ReplicaId> = self.damaged.keys().copied().collect();
         for id in damaged {

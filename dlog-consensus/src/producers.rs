@@ -157,11 +157,10 @@ impl ProducerTable {
             return self.transactions.end(header, bytes);
         }
         let Some(batch) = header.producer() else { return };
-        let next = |known| Producer::with(known, batch, header.record_count, header.base_offset, index);
         match self.find(batch.id) {
-            Ok(at) => self.producers[at] = next(Some(&self.producers[at])),
+            Ok(at) => self.producers[at].add(batch, header.record_count, header.base_offset, index),
             Err(at) => {
-                let new = next(None);
+                let new = Producer::with(None, batch, header.record_count, header.base_offset, index);
                 if self.producers.len() == self.producers.capacity() {
                     // Doubling would leave up to half of the memory unused.
                     self.producers.reserve_exact(self.producers.len() / 8 + 1);

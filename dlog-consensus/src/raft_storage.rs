@@ -152,7 +152,9 @@ impl RaftStorage {
 
     /// Forgets every fetch. Later answers to them are ignored.
     pub(crate) fn drop_fetches(&mut self) {
-        self.fetches.get_mut().clear();
+        if !self.fetches.get_mut().is_empty() {
+            self.fetches.get_mut().clear();
+        }
     }
 
     pub(crate) fn forget_fetch(&mut self, id: FetchId) {

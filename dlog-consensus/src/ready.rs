@@ -42,7 +42,7 @@ use dlog_core::mutants::{self, Mutant};
 use dlog_core::write::{Create, LogPoint, ReplicaWrite, RestoredReplica, WriteOp};
 use dlog_core::{DiskState, Frame, FrameKind, LogId, LogIndex, MonotonicTime, Offset, ReplicaId, SpaceLevel, Term};
 use raft::{Raft, RawNode, Ready, SnapshotStatus, StateRole};
-use raft_proto::eraftpb::{Entry, HardState};
+use raft_proto::eraftpb::{Entry, HardState, Message};
 use std::collections::{BTreeMap, VecDeque};
 use window::Windows;
 
@@ -73,6 +73,12 @@ pub(crate) struct Drained {
     pub(crate) reads: Vec<(Bytes, LogIndex)>,
     /// Snapshots to send, still without their content.
     pub(crate) snapshots: Vec<PeerMessage>,
+}
+
+impl Drained {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.committed.is_empty() && self.membership.is_none() && self.reads.is_empty() && self.snapshots.is_empty()
+    }
 }
 
 /// The raft crate's node, with its pending writes and messages.
@@ -281,8 +287,8 @@ impl Driver {
     }
 
     /// Sets the content of the snapshot that the next message carries.
-    pub(crate) fn offer(&mut self, snapshot: Snapshot) {
-        self.offered = Some(Box::new(snapshot));
+    pub(crate) fn offer(&mut self, snapshot: Box<Snapshot>) {
+        self.offered = Some(snapshot);
     }
 
     /// Removes and returns the snapshot whose write has become durable.
@@ -389,11 +395,16 @@ impl Driver {
     }
 
     /// Takes everything that the crate has ready and turns it into outputs.
-    pub(crate) fn drain(&mut self, now: MonotonicTime, out: &mut Vec<Output>) -> Drained {
-        let mut drained = Drained::default();
+    pub(crate) fn drain(&mut self, now: MonotonicTime, drained: &mut Drained, out: &mut Vec<Output>) {
         loop {
             while self.raw.has_ready() {
-                self.drain_one(now, &mut drained, out);
+                let messages = std::mem::take(&mut self.raw.raft.msgs);
+                // A `Ready` is dear, and messages alone need none.
+                if messages.is_empty() || self.raw.has_ready() {
+                    self.drain_one(now, messages, drained, out);
+                } else {
+                    self.send_drained(messages, drained, out);
+                }
             }
             if !self.is_leader() || !self.fit_windows() {
                 break;
@@ -407,10 +418,9 @@ impl Driver {
             self.storage_mut().drop_fetches();
         }
         self.offered = None;
-        drained
     }
 
-    fn drain_one(&mut self, now: MonotonicTime, drained: &mut Drained, out: &mut Vec<Output>) {
+    fn drain_one(&mut self, now: MonotonicTime, messages: Vec<Message>, drained: &mut Drained, out: &mut Vec<Output>) {
         let mut ready = self.raw.ready();
         let number = ready.number();
         let mut ops = Vec::new();
@@ -422,17 +432,15 @@ impl Driver {
             let (term, vote) = hard_state;
             ops.push(WriteOp::HardState { term: Term(term), vote: (vote != 0).then_some(ReplicaId(vote)) });
         }
-        let leads = self.raw.raft.state == StateRole::Leader;
-        let messages = if leads { ready.take_messages() } else { ready.take_persisted_messages() };
         let committed = ready.take_committed_entries();
-        drained
-            .reads
-            .extend(ready.take_read_states().into_iter().map(|r| (Bytes::from(r.request_ctx), LogIndex(r.index))));
+        for read in ready.take_read_states() {
+            drained.reads.push((Bytes::from(read.request_ctx), LogIndex(read.index)));
+        }
         // After this call the crate reads the frames from the view, which has them already.
         self.raw.advance_append_async(ready);
         if !ops.is_empty() {
             self.write(now, number, ops, snapshot, out);
-            if mutants::is(Mutant::OwnCopyBeforeSync) && leads {
+            if mutants::is(Mutant::OwnCopyBeforeSync) && self.is_leader() {
                 self.call(|raw| raw.on_persist_ready(number));
             }
         } else if let Some(newest) = self.outstanding.back_mut() {
@@ -440,15 +448,19 @@ impl Driver {
         } else {
             self.call(|raw| raw.on_persist_ready(number));
         }
-        let log = self.log;
-        for message in messages.into_iter().filter_map(|message| PeerMessage::from_raft(log, message)) {
+        self.send_drained(messages, drained, out);
+        self.apply(&committed, drained);
+    }
+
+    fn send_drained(&mut self, messages: Vec<Message>, drained: &mut Drained, out: &mut Vec<Output>) {
+        for message in messages {
+            let Some(message) = PeerMessage::from_raft(self.log, message) else { continue };
             self.windows.note_sent(&message);
             match message.kind {
                 MessageKind::Snapshot => drained.snapshots.push(message),
-                _ => self.send(leads, [message], out),
+                _ => self.send_one(self.is_leader(), message, out),
             }
         }
-        self.apply(&committed, drained);
     }
 
     /// Resets the log to a snapshot: it is empty and continues after the snapshot's point.
@@ -474,7 +486,9 @@ impl Driver {
         let frames = committed.iter().map(|entry| view.frame(LogIndex(entry.index)));
         drained.committed.extend(frames.map(|frame| frame.expect("unapplied frames are pinned").clone()));
         let last = last.index;
-        drained.membership = self.apply_changes(committed).or(drained.membership.take());
+        if let Some(changed) = self.apply_changes(committed) {
+            drained.membership = Some(changed);
+        }
         self.call(|raw| raw.advance_apply_to(last));
         self.storage_mut().view.set_applied(LogIndex(last));
     }

@@ -44,7 +44,7 @@ use crate::options::ReplicaOptions;
 use crate::output::{Output, ReplicaProgress, Role};
 use crate::producers::{ProducerTable, Producers, Retries};
 use crate::proposal::{PendingQueue, Reached};
-use crate::ready::Driver;
+use crate::ready::{Drained, Driver};
 use crate::repair::Repair;
 use crate::replica_loader::ReplicaLoader;
 use crate::snapshot::Snapshot;
@@ -346,14 +346,20 @@ impl Replica {
 
     /// Drains the raft crate and handles the result.
     fn settle(&mut self, now: MonotonicTime, out: &mut Vec<Output>) {
-        let drained = self.driver.drain(now, out);
+        let mut drained = Drained::default();
+        self.driver.drain(now, &mut drained, out);
         self.note_role(out);
-        let has_new_members = drained.membership.is_some();
-        let snapshots = self.apply(now, drained, out);
-        if has_new_members {
-            self.time_elections();
+        if drained.is_empty() {
+            self.report_table(out);
+            self.apply_commands(out);
+        } else {
+            let has_new_members = drained.membership.is_some();
+            self.apply(now, &mut drained, out);
+            if has_new_members {
+                self.time_elections();
+            }
+            self.send_snapshots(std::mem::take(&mut drained.snapshots), out);
         }
-        self.send_snapshots(snapshots, out);
         self.ask_for_state(out);
         self.clip();
         // Whoever gets an ack must find the high watermark above it.
@@ -373,7 +379,9 @@ impl Replica {
         self.held.expire(now, out);
         self.ask_again();
         self.expire_snapshots();
-        self.tick_states(out);
+        if self.log.has_state() {
+            self.tick_states(out);
+        }
         self.watch_progress();
         self.repeat_pre_vote();
         // A follower's timer stops while it writes: if it won an election with frames that aren't
@@ -414,15 +422,17 @@ impl Replica {
         self.note_space(&mut message);
         self.stream.hear(&mut message);
         match snapshot {
-            Some(snapshot) if self.needs_state(&snapshot) => self.take_state_part(message, snapshot, out),
+            Some(snapshot) if self.needs_state(&snapshot) => self.take_state_part(message, *snapshot, out),
             snapshot => self.step_message(message, snapshot),
         }
     }
 
     /// Passes a checked message to the raft crate.
-    fn step_message(&mut self, message: PeerMessage, snapshot: Option<Snapshot>) {
+    fn step_message(&mut self, message: PeerMessage, snapshot: Option<Box<Snapshot>>) {
         let (from, term) = (message.from, message.term);
         let committed = (message.kind == MessageKind::HeartbeatResponse).then_some(message.commit);
+        let is_empty_append = message.kind == MessageKind::Append && message.entries.is_empty();
+        let commit_before = self.driver.commit();
         self.driver.fit_window_to(&message);
         let mut message = message.into_raft();
         if let Some(snapshot) = snapshot {
@@ -431,6 +441,9 @@ impl Replica {
         }
         // An error only means that the crate ignored the message.
         let _ = self.driver.call(|raw| raw.step(message));
+        if is_empty_append && self.driver.commit() > commit_before && !self.log.has_state() {
+            self.driver.drop_answer_to_notice();
+        }
         let tracked = self.driver.raft().prs().get(from.0).is_some();
         if tracked && self.driver.is_leader() && term == self.term() {
             self.peers.hear(from);
@@ -448,14 +461,14 @@ impl Replica {
             StateRole::Candidate | StateRole::PreCandidate => Role::Candidate,
             StateRole::Follower => Role::Follower,
         };
-        let before = self.progress;
-        let now = ReplicaProgress { term: self.term(), role, leader: self.leader(), ..before };
-        if now == before {
+        let (term, leader) = (self.term(), self.leader());
+        if (term, role, leader) == (self.progress.term, self.progress.role, self.progress.leader) {
             return;
         }
+        let before = self.progress;
         // The role is reported with the offsets from before the election.
         let is_end_unknown = role == Role::Leader && before.high_watermark < before.log_end;
-        let now = ReplicaProgress { is_end_unknown, ..now };
+        let now = ReplicaProgress { term, role, leader, is_end_unknown, ..before };
         self.progress = now;
         if (now.term, now.role == Role::Leader) != (before.term, before.role == Role::Leader) {
             if before.role == Role::Leader {

@@ -14,6 +14,7 @@ use dlog_memory::{Pool, RESERVATION_BYTES_MAX, Reservation, heavy};
 use dlog_metrics::kafka::{Connected, Program};
 use dlog_net::incoming::ConnectionInfo;
 use dlog_net::limiter::ConnectionSlot;
+use dlog_node::base::polling::when_woken;
 use dlog_protocol::wire::Wire;
 use kafka_protocol::messages::{ApiKey, ApiVersionsRequest};
 use std::convert::Infallible;
@@ -91,7 +92,7 @@ impl Connection {
     async fn run(mut self, first: [u8; 4], broker: impl Fn() -> Option<Broker>, closing: CancellationToken) {
         let leave = self.slot.leave().clone();
         let ended = tokio::select! {
-            () = leave.cancelled() => return,
+            () = when_woken(leave.cancelled()) => return,
             ended = self.requests(first, &broker, &closing) => ended,
         };
         match ended {
@@ -130,7 +131,7 @@ impl Connection {
         let (mut first, deadline) = (Some(first), Instant::now() + LOGIN_TIMEOUT);
         loop {
             if let (Some(caller), count) = (self.login.caller.clone(), self.login.count) {
-                let mut logged_out = std::pin::pin!(caller.loses(None));
+                let mut logged_out = std::pin::pin!(when_woken(caller.loses(None)));
                 while self.login.count == count {
                     tokio::select! {
                         biased;
@@ -290,25 +291,27 @@ impl Connection {
                 () = broker.budget.needed_by_others() => Err(Fault::Later("other requests need the memory")),
             };
         }
-        if request.key() == ApiKey::ShareFetch {
-            // Jobs that were locked for a client that is gone would use up a delivery.
-            return tokio::select! {
-                biased;
-                answer = Box::pin(dispatch::answer(&broker, &mut self.session, address, request)) => answer,
-                () = gone(&self.stream) => Err(Fault::Gone(io::ErrorKind::UnexpectedEof.into())),
-            };
-        }
-        let (is_heavy, mut session) = (dispatch::is_heavy(&broker, &request), std::mem::take(&mut self.session));
-        let is_fetch = request.key() == ApiKey::Fetch;
-        let work = async move { (dispatch::answer(&broker, &mut session, address, request).await, session) };
-        let answer;
-        (answer, self.session) = tokio::select! {
-            biased;
-            done = heavy::run_if(is_heavy, Box::pin(work)) => done,
-            // A fetch may wait for a long time, and its connection takes a descriptor.
-            () = gone(&self.stream), if is_fetch => return Err(Fault::Gone(io::ErrorKind::UnexpectedEof.into())),
+        // A fetch may wait for a long time, and its connection takes a descriptor. Jobs that were locked
+        // for a client that is gone would use up a delivery.
+        let is_fetch = matches!(request.key(), ApiKey::Fetch | ApiKey::ShareFetch);
+        let is_heavy = request.key() != ApiKey::ShareFetch && dispatch::is_heavy(&broker, &request);
+        let session = &mut self.session;
+        let work = async move {
+            if !is_heavy {
+                return dispatch::answer(&broker, session, address, request).await;
+            }
+            let mut lent = std::mem::take(session);
+            let work = async move { (dispatch::answer(&broker, &mut lent, address, request).await, lent) };
+            let answer;
+            (answer, *session) = heavy::run_if(true, Box::pin(work)).await;
+            answer
         };
-        answer
+        let work = std::pin::pin!(work);
+        tokio::select! {
+            biased;
+            answer = work => answer,
+            () = gone(&self.stream), if is_fetch => Err(Fault::Gone(io::ErrorKind::UnexpectedEof.into())),
+        }
     }
 }
 

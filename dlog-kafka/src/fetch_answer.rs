@@ -13,6 +13,9 @@ const FLEXIBLE_SINCE: i16 = 12;
 /// From this version on, topics have UUIDs instead of names.
 pub const IDS_SINCE: i16 = 13;
 
+/// About the length of an answer for a partition, without its batches.
+const PARTITION_BYTES: usize = 48;
+
 /// The answer for one partition.
 #[derive(Debug, Default)]
 pub struct PartitionAnswer {
@@ -60,7 +63,9 @@ pub fn write(
     leaders: &[NodeEndpoint],
 ) -> Result<EncodedResponse, Fault> {
     let version = request.version();
-    let mut out = Writer { parts: VecDeque::new(), open: request.begin_answer()?, version };
+    let partitions: usize = topics.iter().map(|topic| topic.partitions.len()).sum();
+    let mut out = Writer { parts: VecDeque::with_capacity(2 * partitions + 2), open: request.begin_answer()?, version };
+    out.open.reserve(partitions * PARTITION_BYTES);
     out.open.put_i32(throttle_ms);
     if version >= 7 {
         out.open.put_i16(0);

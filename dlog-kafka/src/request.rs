@@ -14,6 +14,9 @@ use std::io;
 /// What an element costs whose answer lists the settings of a topic.
 const SETTINGS_BYTES: usize = 16 * ELEMENT_BYTES;
 
+/// Most answers fit into this, so their buffer needn't grow.
+const SHORT_ANSWER_BYTES: usize = 256;
+
 /// Why a connection ends.
 #[derive(Debug, thiserror::Error)]
 pub enum Fault {
@@ -231,7 +234,7 @@ pub(super) fn encoding_failed(error: &dyn std::fmt::Display) -> Fault {
 
 /// Encodes the header of an answer, after four bytes for the length.
 fn begin_answer(correlation: i32, header_version: i16) -> Result<BytesMut, Fault> {
-    let mut bytes = BytesMut::new();
+    let mut bytes = BytesMut::with_capacity(SHORT_ANSWER_BYTES);
     bytes.put_u32(0);
     let header = ResponseHeader::default().with_correlation_id(correlation);
     header.encode(&mut bytes, header_version).map_err(|error| encoding_failed(&error))?;

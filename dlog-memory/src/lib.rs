@@ -36,6 +36,8 @@ pub const ELEMENT_BYTES: usize = 512;
 pub const REQUEST_BYTES: usize = KIB;
 /// The limit of each pool for each shard. A node with more shards moves more bytes at once.
 const POOL_BYTES_PER_SHARD: usize = 64 * MIB;
+/// The same for the appends that are arriving from other nodes. A stream has one bundle of them at a time.
+const PEER_BYTES_PER_SHARD: usize = 16 * MIB;
 /// Reads from logs at once, for each shard. A read learns the size of its first batch only by
 /// reading it, so this limits the memory that isn't reserved yet.
 const READS_PER_SHARD: usize = 4;
@@ -56,6 +58,8 @@ pub struct Memory {
     pub answers: Pool,
     /// Parts of answers that the HTTP/2 library holds. Nobody waits for this pool.
     pub parts: Pool,
+    /// Appends of other nodes, until their shard has them. No client uses this pool.
+    pub peers: Pool,
     /// Permits for reads from logs that may need the disk.
     pub reads: Semaphore,
     /// A permit for each partition in a fetch session. A client that gets none goes without a session.
@@ -72,12 +76,13 @@ impl Memory {
             requests: Pool::new(bytes.min(limits::NODE_IN_FLIGHT_BYTES_MAX)),
             answers: Pool::new(answers),
             parts: Pool::new(answers / 4),
+            peers: Pool::new(shards * PEER_BYTES_PER_SHARD),
             reads: Semaphore::new(shards * READS_PER_SHARD),
             session_partitions: Arc::new(Semaphore::new(shards * SESSION_PARTITIONS_PER_SHARD)),
         }
     }
 
-    /// The pools by the names that they have in metrics.
+    /// The clients' pools by the names that they have in metrics.
     pub fn pools(&self) -> [(&'static str, &Pool); 4] {
         [("uploads", &self.uploads), ("requests", &self.requests), ("answers", &self.answers), ("parts", &self.parts)]
     }

@@ -6,15 +6,17 @@
 //! bytes, big-endian. HTTP/2 would add nothing here, and would cost about a fifth more processor
 //! time for each record (`docs/developers/decisions/0016-peer-streams.md`).
 
+pub mod fields;
+
 use crate::wire::Wire;
-use bytes::BytesMut;
+use bytes::{Buf, Bytes, BytesMut};
 use dlog_core::limits::GRPC_MESSAGE_BYTES_MAX;
+use fields::{Fields, SHARED_BYTES_MIN};
 use prost::Message;
-use std::io;
+use std::io::{self, IoSlice};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
-use tokio_util::codec::{Decoder, LengthDelimitedCodec};
 
 /// The first bytes of such a connection. Their number is the same as that of HTTP/2's preface, so
 /// that a listener can distinguish the two with one read.
@@ -32,9 +34,8 @@ const _: () = assert!(SILENCE_MAX.as_millis() >= 4 * BEAT_INTERVAL.as_millis(), 
 const LINGER: Duration = Duration::from_millis(500);
 /// Bytes before each message.
 const LENGTH_BYTES: usize = 4;
-/// Bytes that a reader allocates for the next message, and the largest buffer that a writer keeps
-/// after an empty message.
-const BUFFER_BYTES: usize = 64 << 10;
+/// The buffer that a reader keeps for short messages. A longer one is read into a buffer of its own.
+pub const READ_AHEAD_BYTES: usize = SHARED_BYTES_MIN;
 /// The most bytes that wait unsent in a socket. Only what is still in the node's queue can be passed by
 /// a small append, and on a full link the kernel would take megabytes. Bytes in flight don't count.
 #[cfg(target_os = "linux")]
@@ -81,14 +82,14 @@ pub fn halves(wire: Wire) -> Halves {
 #[derive(Debug)]
 pub struct MessageWriter<W> {
     stream: W,
-    buffer: Vec<u8>,
+    fields: Fields,
     count: u64,
 }
 
 impl<W: AsyncWrite + Unpin> MessageWriter<W> {
     /// Use it after the preface of the connection.
     pub fn new(stream: W) -> MessageWriter<W> {
-        MessageWriter { stream, buffer: Vec::new(), count: 0 }
+        MessageWriter { stream, fields: Fields::default(), count: 0 }
     }
 
     /// The bytes that were sent since the last call.
@@ -96,30 +97,32 @@ impl<W: AsyncWrite + Unpin> MessageWriter<W> {
         std::mem::take(&mut self.count)
     }
 
-    /// Sends one message. Returns once the operating system has accepted all of its bytes. If the
-    /// future is dropped before that, no further message may be sent.
+    /// Fields that [`MessageWriter::send`] adds to the next message.
+    pub fn fields(&mut self) -> &mut Fields {
+        &mut self.fields
+    }
+
+    /// Sends one message. Returns once the operating system has accepted all of its bytes. After an
+    /// error, or if the future is dropped before that, no further message may be sent.
     ///
     /// # Errors
     /// Those of the connection; [`io::ErrorKind::InvalidInput`] for a message of more than
     /// [`GRPC_MESSAGE_BYTES_MAX`] bytes.
     pub async fn send(&mut self, message: &impl Message) -> io::Result<()> {
-        let bytes = message.encoded_len();
-        let length = u32::try_from(bytes).ok().filter(|_| bytes <= GRPC_MESSAGE_BYTES_MAX).ok_or_else(|| {
-            io::Error::new(io::ErrorKind::InvalidInput, format!("a message of {bytes} bytes is larger than any"))
-        })?;
-        self.buffer.clear();
-        if self.buffer.capacity() < LENGTH_BYTES + bytes {
-            // Growing it would copy the last message.
-            self.buffer = Vec::with_capacity(LENGTH_BYTES + bytes);
+        self.fields.extend(message);
+        let bytes = self.fields.len();
+        if bytes > GRPC_MESSAGE_BYTES_MAX {
+            return Err(too_large(io::ErrorKind::InvalidInput, bytes));
         }
-        self.buffer.extend_from_slice(&length.to_be_bytes());
-        message.encode(&mut self.buffer).map_err(io::Error::other)?;
-        self.stream.write_all(&self.buffer).await?;
+        let length = (bytes as u32).to_be_bytes();
+        write_all(&mut self.stream, &mut self.fields.slices(&length)).await?;
         // TLS keeps what the system didn't take at once; it must not wait for the next message.
         self.stream.flush().await?;
-        self.count += self.buffer.len() as u64;
-        if bytes == 0 && self.buffer.capacity() > BUFFER_BYTES {
-            self.buffer = Vec::new();
+        self.count += (LENGTH_BYTES + bytes) as u64;
+        self.fields.clear();
+        if bytes == 0 {
+            // An idle stream needs no buffer.
+            self.fields = Fields::default();
         }
         Ok(())
     }
@@ -132,12 +135,28 @@ impl<W: AsyncWrite + Unpin> MessageWriter<W> {
     }
 }
 
-/// Receives messages.
+async fn write_all(stream: &mut (impl AsyncWrite + Unpin), mut slices: &mut [IoSlice<'_>]) -> io::Result<()> {
+    while !slices.is_empty() {
+        match stream.write_vectored(slices).await? {
+            0 => return Err(io::ErrorKind::WriteZero.into()),
+            written => IoSlice::advance_slices(&mut slices, written),
+        }
+    }
+    Ok(())
+}
+
+fn too_large(kind: io::ErrorKind, bytes: usize) -> io::Error {
+    io::Error::new(kind, format!("a message of {bytes} bytes is larger than any"))
+}
+
+/// Receives messages. Each of its futures may be dropped and the method called again; no message is lost.
 #[derive(Debug)]
 pub struct MessageReader<R> {
     stream: R,
-    lengths: LengthDelimitedCodec,
+    /// What has arrived, from the next message's length on.
     buffer: BytesMut,
+    /// Whether `buffer` was made for one long message.
+    is_for_one: bool,
     silence_max: Duration,
     count: u64,
 }
@@ -145,11 +164,7 @@ pub struct MessageReader<R> {
 impl<R: AsyncRead + Unpin> MessageReader<R> {
     /// Use it after the preface of the connection.
     pub fn new(stream: R) -> MessageReader<R> {
-        let lengths = LengthDelimitedCodec::builder()
-            .length_field_length(LENGTH_BYTES)
-            .max_frame_length(GRPC_MESSAGE_BYTES_MAX)
-            .new_codec();
-        MessageReader { stream, lengths, buffer: BytesMut::new(), silence_max: SILENCE_MAX, count: 0 }
+        MessageReader { stream, buffer: BytesMut::new(), is_for_one: false, silence_max: SILENCE_MAX, count: 0 }
     }
 
     /// The bytes that have arrived since the last call.
@@ -157,35 +172,75 @@ impl<R: AsyncRead + Unpin> MessageReader<R> {
         std::mem::take(&mut self.count)
     }
 
-    /// The next message; `None` once the other side has ended the connection. The future may be
-    /// dropped and the method called again; no message is lost.
+    /// The next message; `None` once the other side has ended the connection.
     ///
     /// # Errors
     /// Those of the connection; [`io::ErrorKind::TimedOut`] after [`SILENCE_MAX`] without a byte;
     /// [`io::ErrorKind::InvalidData`] for a message that is invalid or too large.
     pub async fn next<M: Message + Default>(&mut self) -> io::Result<Option<M>> {
+        let message = self.next_bytes().await?.map(M::decode).transpose();
+        message.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
+    }
+
+    /// The length of the next message, for which no memory is allocated yet.
+    ///
+    /// # Errors
+    /// As [`MessageReader::next`].
+    pub async fn next_length(&mut self) -> io::Result<Option<usize>> {
         loop {
-            if let Some(message) = self.lengths.decode(&mut self.buffer)? {
-                let message = M::decode(message.freeze());
-                return message.map(Some).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error));
+            if let Some(length) = self.buffer.first_chunk() {
+                let bytes = u32::from_be_bytes(*length) as usize;
+                let fits = bytes <= GRPC_MESSAGE_BYTES_MAX;
+                return if fits { Ok(Some(bytes)) } else { Err(too_large(io::ErrorKind::InvalidData, bytes)) };
             }
-            if self.buffer.is_empty() {
-                // If the buffer isn't empty, the decoder has already reserved memory for the rest
-                // of the message.
-                self.buffer.reserve(BUFFER_BYTES);
-            }
-            let read = timeout(self.silence_max, self.stream.read_buf(&mut self.buffer)).await.map_err(|_| {
-                let text = format!("the other side has said nothing for {:?}", self.silence_max);
-                io::Error::new(io::ErrorKind::TimedOut, text)
-            })??;
-            self.count += read as u64;
-            if read == 0 {
-                return match self.buffer.is_empty() {
-                    true => Ok(None),
-                    false => Err(io::ErrorKind::UnexpectedEof.into()),
-                };
+            self.make_room(READ_AHEAD_BYTES);
+            if !self.read().await? {
+                return Ok(None);
             }
         }
+    }
+
+    /// The next message, not decoded. If it is longer than [`READ_AHEAD_BYTES`], a slice of it keeps
+    /// no other message in memory.
+    ///
+    /// # Errors
+    /// As [`MessageReader::next`].
+    pub async fn next_bytes(&mut self) -> io::Result<Option<Bytes>> {
+        let Some(length) = self.next_length().await? else { return Ok(None) };
+        let end = LENGTH_BYTES + length;
+        while self.buffer.len() < end {
+            // With the next length, a long message that follows needn't be moved to its buffer.
+            self.make_room(end + LENGTH_BYTES);
+            self.read().await?;
+        }
+        let mut message = self.buffer.split_to(end).freeze();
+        message.advance(LENGTH_BYTES);
+        if std::mem::take(&mut self.is_for_one) {
+            self.buffer = BytesMut::from(&self.buffer[..]);
+        }
+        Ok(Some(message))
+    }
+
+    /// Lets the buffer hold at least this many bytes in all.
+    fn make_room(&mut self, bytes: usize) {
+        if !self.buffer.try_reclaim(bytes - self.buffer.len()) {
+            let mut larger = BytesMut::with_capacity(bytes.max(READ_AHEAD_BYTES));
+            larger.extend_from_slice(&self.buffer);
+            (self.buffer, self.is_for_one) = (larger, bytes > READ_AHEAD_BYTES);
+        }
+    }
+
+    /// Returns `false` if the connection has ended between two messages.
+    async fn read(&mut self) -> io::Result<bool> {
+        let read = timeout(self.silence_max, self.stream.read_buf(&mut self.buffer)).await.map_err(|_| {
+            let text = format!("the other side has said nothing for {:?}", self.silence_max);
+            io::Error::new(io::ErrorKind::TimedOut, text)
+        })??;
+        self.count += read as u64;
+        if read == 0 && !self.buffer.is_empty() {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        Ok(read > 0)
     }
 }
 

@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::v1::{PeerBundle, RaftEntry, RaftMessage};
-use bytes::Bytes;
 use proptest::prelude::*;
 use tokio::io::DuplexStream;
 use tokio::runtime::{Builder, Runtime};
@@ -26,8 +25,8 @@ fn pair(buffered: usize) -> (MessageWriter<DuplexStream>, MessageReader<DuplexSt
 proptest! {
     #[test]
     fn messages_arrive_as_they_were_sent(
-        payloads in proptest::collection::vec(proptest::collection::vec(any::<u8>(), 0..3000), 0..8),
-        buffered in 1..5000usize,
+        payloads in proptest::collection::vec(proptest::collection::vec(any::<u8>(), 0..9000), 0..8),
+        buffered in 1..20_000usize,
     ) {
         runtime().block_on(async {
             let (mut writer, mut reader) = pair(buffered);
@@ -97,5 +96,24 @@ fn a_message_that_breaks_off_is_no_end() {
     runtime().block_on(async {
         let error = MessageReader::new(&[0, 0, 0, 9, 1][..]).next::<PeerBundle>().await.expect_err("cut off");
         assert_eq!(error.kind(), io::ErrorKind::UnexpectedEof);
+    });
+}
+
+#[test]
+fn a_long_message_has_its_buffer_to_itself() {
+    runtime().block_on(async {
+        let (mut writer, mut reader) = pair(1 << 20);
+        let sent = [10, 100_000, 10, 50_000, READ_AHEAD_BYTES, 10].map(|bytes| bundle(&vec![7; bytes]));
+        for bundle in &sent {
+            writer.send(bundle).await.expect("room");
+        }
+        for bundle in sent {
+            let bytes = reader.next_bytes().await.expect("whole").expect("a message");
+            assert_eq!(PeerBundle::decode(&bytes[..]).as_ref(), Ok(&bundle));
+            if bytes.len() > READ_AHEAD_BYTES {
+                let own = bytes.try_into_mut().expect("the reader keeps none of it");
+                assert_eq!(own.capacity(), bundle.encoded_len() + LENGTH_BYTES);
+            }
+        }
     });
 }

@@ -29,7 +29,7 @@ use held::Held;
 pub use options::CommitterOptions;
 use pace::Pace;
 use queue::{Batch, WriteQueue};
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -102,7 +102,7 @@ pub enum CommitterOutput {
 pub struct Committed {
     /// Its number.
     pub group: GroupNumber,
-    /// The last write of each replica in it.
+    /// The last write with operations of each replica in it. No replica waits for the others.
     pub writes: Vec<(ReplicaId, WriteId)>,
     /// The replicas whose logs the group truncates.
     pub truncated: Vec<ReplicaId>,
@@ -179,7 +179,7 @@ impl<D: Disk> Committer<D> {
             room,
             backlog,
             options,
-            queue: WriteQueue::default(),
+            queue: WriteQueue::new(options.short_group_bytes.min(options.group_bytes)),
             pace: Pace::new(options, now),
             budget: Budget::new(options.budget, now),
             barrier: None,
@@ -398,9 +398,10 @@ impl<D: Disk> Committer<D> {
             return Ok(Group::NoRoom);
         }
         let (tickets, mut writes) = self.queue.take(count);
-        // If a replica has several writes, only the last is reported.
-        let mut last = BTreeMap::from_iter(writes.iter().zip(&tickets).map(|(write, it)| (write.replica, it.id)));
-        let synced = writes.iter().any(|write| !write.ops.is_empty());
+        let awaited = writes.iter().zip(&tickets).filter(|(write, _)| !write.ops.is_empty());
+        let mut last = Vec::with_capacity(count);
+        last.extend(awaited.map(|(write, ticket)| (write.replica, ticket.id)));
+        let synced = !last.is_empty();
         for (write, ticket) in writes.iter().zip(&tickets).filter(|(_, ticket)| ticket.weight.frames > 0) {
             self.budget.note_write(write.replica, ticket.weight.bytes);
         }
@@ -419,9 +420,12 @@ impl<D: Disk> Committer<D> {
         if mutants::is(Mutant::QueuedIsDurable) {
             last.extend(self.queue.iter().map(|queued| (queued.write.replica, queued.ticket.id)));
         }
+        // If a replica has several writes, only the last is reported.
+        last.sort_unstable_by_key(|(replica, id)| (*replica, Reverse(*id)));
+        last.dedup_by_key(|(replica, _)| *replica);
         port.send(CommitterOutput::Committed(Committed {
             group: self.journal.last_group(),
-            writes: last.into_iter().collect(),
+            writes: last,
             truncated: group.shortened().collect(),
             count,
             bytes: weight.bytes,

@@ -114,6 +114,17 @@ impl Producer {
         Producer { id: batch.id, epoch: batch.epoch, earlier, last }
     }
 
+    /// [`Producer::with`] in place. A full window needs no allocation.
+    pub(super) fn add(&mut self, batch: ProducerSequence, count: u32, base_offset: Offset, index: LogIndex) {
+        if self.epoch == batch.epoch && self.earlier.len() + 1 == PRODUCER_WINDOW_BATCHES {
+            self.earlier.copy_within(1.., 0);
+            self.earlier[PRODUCER_WINDOW_BATCHES - 2] = self.last;
+            self.last = KnownBatch { first_sequence: batch.base_sequence, count, base_offset, index };
+        } else {
+            *self = Producer::with(Some(self), batch, count, base_offset, index);
+        }
+    }
+
     pub(super) fn batches(&self) -> impl DoubleEndedIterator<Item = &KnownBatch> {
         self.earlier.iter().chain([&self.last])
     }

@@ -14,32 +14,34 @@ impl Driver {
     /// Sends each message at once if it may leave early. All others wait until every earlier write
     /// is durable.
     pub(crate) fn send(&mut self, leads: bool, messages: impl IntoIterator<Item = PeerMessage>, out: &mut Vec<Output>) {
+        messages.into_iter().for_each(|message| self.send_one(leads, message, out));
+    }
+
+    pub(super) fn send_one(&mut self, leads: bool, mut message: PeerMessage, out: &mut Vec<Output>) {
         let term_is_durable = self.hard_states == 0;
-        for mut message in messages {
-            let kind = message.kind;
-            match kind {
-                MessageKind::HeartbeatResponse => {
-                    message.set_space(self.disk.space.level);
-                    message.commit = self.known_commit();
-                }
-                MessageKind::AppendResponse if !self.has_readers => message.set_unread(),
-                MessageKind::Append if !self.has_use_for(&mut message) => continue,
-                _ => {}
+        let kind = message.kind;
+        match kind {
+            MessageKind::HeartbeatResponse => {
+                message.set_space(self.disk.space.level);
+                message.commit = self.known_commit();
             }
-            let promises_nothing =
-                matches!(kind, MessageKind::HeartbeatResponse | MessageKind::ReadIndex | MessageKind::SnapshotResponse);
-            let at_once = term_is_durable && (leads || promises_nothing)
-                || mutants::is(Mutant::AnswerBeforeSync) && kind == MessageKind::AppendResponse
-                || mutants::is(Mutant::VoteBeforeSync) && kind == MessageKind::RequestVoteResponse
-                || mutants::is(Mutant::LeadsBeforeTerm) && leads;
-            match self.outstanding.back_mut() {
-                Some(newest) if !at_once => {
-                    if newest.messages.len() < HELD_MESSAGES_MAX {
-                        newest.messages.push(message);
-                    }
+            MessageKind::AppendResponse if !self.has_readers => message.set_unread(),
+            MessageKind::Append if !self.has_use_for(&mut message) => return,
+            _ => {}
+        }
+        let promises_nothing =
+            matches!(kind, MessageKind::HeartbeatResponse | MessageKind::ReadIndex | MessageKind::SnapshotResponse);
+        let at_once = term_is_durable && (leads || promises_nothing)
+            || mutants::is(Mutant::AnswerBeforeSync) && kind == MessageKind::AppendResponse
+            || mutants::is(Mutant::VoteBeforeSync) && kind == MessageKind::RequestVoteResponse
+            || mutants::is(Mutant::LeadsBeforeTerm) && leads;
+        match self.outstanding.back_mut() {
+            Some(newest) if !at_once => {
+                if newest.messages.len() < HELD_MESSAGES_MAX {
+                    newest.messages.push(message);
                 }
-                _ => out.push(Output::Send { message }),
             }
+            _ => out.push(Output::Send { message }),
         }
     }
 

@@ -43,7 +43,10 @@ impl Windows {
     }
 
     pub(super) fn clear(&mut self) {
-        self.by_peer.clear();
+        // Each step of a follower comes here, and clearing takes time even without entries.
+        if !self.by_peer.is_empty() {
+            self.by_peer.clear();
+        }
     }
 }
 

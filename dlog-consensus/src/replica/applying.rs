@@ -2,7 +2,6 @@
 //! and passes commands to the state machine.
 
 use super::Replica;
-use crate::message::PeerMessage;
 use crate::output::Output;
 use crate::payload;
 use crate::ready::Drained;
@@ -10,9 +9,9 @@ use dlog_core::batch::BatchHeader;
 use dlog_core::{Frame, FrameKind, MonotonicTime};
 
 impl Replica {
-    /// Applies entries that are committed and durable here. Returns the snapshots to send: they
+    /// Applies entries that are committed and durable here. The snapshots to send stay in `drained`: they
     /// contain the state after these entries.
-    pub(super) fn apply(&mut self, now: MonotonicTime, drained: Drained, out: &mut Vec<Output>) -> Vec<PeerMessage> {
+    pub(super) fn apply(&mut self, now: MonotonicTime, drained: &mut Drained, out: &mut Vec<Output>) {
         let log_start = self.log_start;
         for frame in &drained.committed {
             match frame.kind {
@@ -22,28 +21,32 @@ impl Replica {
                 _ => {
                     if let Err(reason) = self.apply_frame(frame) {
                         self.halt(format!("frame {} can't be applied: {reason}", frame.index), out);
-                        return Vec::new();
+                        return drained.snapshots.clear();
                     }
                 }
             }
         }
-        self.report_records(drained.committed, out);
+        self.report_records(std::mem::take(&mut drained.committed), out);
         if self.log_start > log_start {
             self.driver.write_log_start(now, self.log_start, out);
         }
-        self.report_aborts(out);
-        self.report_compaction(out);
-        self.report_tier(out);
-        if let Some((index, membership)) = drained.membership {
+        self.report_table(out);
+        if let Some((index, membership)) = drained.membership.take() {
             self.take_membership(now, index, membership, out);
         }
         self.apply_commands(out);
-        for (context, index) in drained.reads {
-            if !self.changes.take_answer(&context, index) {
-                self.reads.confirm(&context, index);
+        for (context, index) in &drained.reads {
+            if !self.changes.take_answer(context, *index) {
+                self.reads.confirm(context, *index);
             }
         }
-        drained.snapshots
+    }
+
+    /// Reports what is stored with the producer table, if it has changed.
+    pub(super) fn report_table(&mut self, out: &mut Vec<Output>) {
+        self.report_aborts(out);
+        self.report_compaction(out);
+        self.report_tier(out);
     }
 
     fn report_records(&mut self, mut frames: Vec<Frame>, out: &mut Vec<Output>) {
@@ -55,7 +58,9 @@ impl Replica {
         self.durable_bytes += frames.iter().map(|frame| frame.payload.len() as u64).sum::<u64>();
         let written = self.driver.storage().view.written().index;
         frames.retain(|frame| frame.index > written);
-        out.extend((!frames.is_empty()).then_some(Output::Unwritten(frames)));
+        if !frames.is_empty() {
+            out.push(Output::Unwritten(frames));
+        }
     }
 
     /// Passes committed commands to the state machine, unless a membership isn't durable yet.

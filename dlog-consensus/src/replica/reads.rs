@@ -169,6 +169,9 @@ impl Reads {
         result: impl Fn(&PendingRead) -> Result<Reply, ErrorDetail>,
         out: &mut Vec<Output>,
     ) {
+        if self.pending.is_empty() {
+            return;
+        }
         let attempts = &mut self.attempts;
         self.pending.retain(|number, read| {
             let ends = ends(read);
@@ -230,7 +233,7 @@ impl Replica {
     /// Asks the leader again for reads whose request or answer may be lost. A leader's own reads
     /// are confirmed by its heartbeats.
     pub(super) fn ask_again(&mut self) {
-        if self.driver.is_leader() || self.leader().is_none() {
+        if self.reads.pending.is_empty() || self.driver.is_leader() || self.leader().is_none() {
             return;
         }
         for context in self.reads.begin_again(self.ticks, self.next_attempt()) {

@@ -124,6 +124,9 @@ impl Replica {
 
     /// Gives up snapshots that weren't answered in time.
     pub(super) fn expire_snapshots(&mut self) {
+        if self.sending.under_way.is_empty() {
+            return;
+        }
         let ticks = self.ticks;
         let late = self.sending.under_way.iter().filter(|(_, sent)| sent.until <= ticks);
         let late: Vec<ReplicaId> = late.map(|(peer, _)| *peer).collect();
@@ -134,7 +137,7 @@ impl Replica {
 
     /// Checks and decodes a message's snapshot before the crate sees it. `None` if the message has
     /// none.
-    pub(super) fn check_snapshot(&self, message: &PeerMessage) -> Result<Option<Snapshot>, Refusal> {
+    pub(super) fn check_snapshot(&self, message: &PeerMessage) -> Result<Option<Box<Snapshot>>, Refusal> {
         let Some(wire) = &message.snapshot else { return Ok(None) };
         let snapshot =
             Snapshot::decode(wire, self.options.producers_max).map_err(|error| Refusal::Snapshot(error.to_string()))?;
@@ -142,7 +145,7 @@ impl Replica {
             return Err(Refusal::Snapshot("only that of a state machine comes with a state, and always".to_owned()));
         }
         self.check_place(&snapshot)?;
-        Ok(Some(snapshot))
+        Ok(Some(Box::new(snapshot)))
     }
 
     /// Checks that this log may be reset to the snapshot, or already includes its point.

@@ -130,7 +130,7 @@ impl Replica {
         // The message is checked again, because during the installation the log may have caught up
         // by itself, or another replica may have become leader.
         match self.check_place(&head) {
-            Ok(()) => self.step_message(message, Some(head)),
+            Ok(()) => self.step_message(message, Some(Box::new(head))),
             Err(refusal) => out.push(Output::Refused { from: message.from, refusal }),
         }
     }

@@ -11,12 +11,14 @@ use super::presence::Presence;
 use crate::auth::{Auth, Transport};
 use crate::base::grouped_log::GroupedLog;
 use crate::base::names::Names;
+use crate::base::polling::when_woken;
 use crate::shard::convert;
 use crate::shard::heartbeats::Packer;
 use crate::shard::inbox::{Inbox, ShardMessage};
-use crate::shard::outbox::{OutboxEnd, OutboxItem, Priority};
+use crate::shard::outbox::{FULL_BUNDLE_BYTES, OutboxEnd, OutboxItem, Priority};
 use crate::shard::synced::Reported;
-use dlog_core::{NodeId, limits};
+use dlog_core::NodeId;
+use dlog_protocol::peer_stream::fields::Fields;
 use dlog_protocol::peer_stream::{BEAT_INTERVAL, MessageReader, MessageWriter, ReadHalf, WriteHalf};
 use dlog_protocol::v1::{Hello, StateNotice, StreamBundle, StreamPriority};
 use dlog_replication::Catalogue;
@@ -35,10 +37,6 @@ const BACKOFF_LONGEST: Duration = Duration::from_millis(400);
 const REPORT_SYNCED_INTERVAL: Duration = BEAT_INTERVAL;
 /// A node that is unreachable for longer is logged with a warning. A restart takes less.
 const MISSED_AFTER: Duration = Duration::from_secs(60);
-/// Only a single message makes a larger bundle. A small append waits for the bundle before it, and
-/// for the rest of its own: at 5 MB/s, each takes 25 ms.
-const FULL_BUNDLE_BYTES: usize = 128 * limits::KIB;
-const _: () = assert!(FULL_BUNDLE_BYTES <= limits::PEER_BUNDLE_BYTES_MAX);
 
 /// One stream to one peer.
 pub struct Outgoing {
@@ -162,10 +160,15 @@ impl Outgoing {
         });
         // Sending and receiving go on at the same time: a peer that is cut off accepts no bundle,
         // and only its silence shows it.
+        let broken = async {
+            tokio::select! {
+                why = self.receive_notices(&mut notices) => why,
+                error = self.auth.node_refused(&transport) => error.message,
+            }
+        };
         tokio::select! {
             sent = self.send(queue, Packer::new(hello.level), &mut bundles) => sent?,
-            why = self.receive_notices(&mut notices) => return Err(why.into()),
-            error = self.auth.node_refused(&transport) => return Err(error.message.into()),
+            why = when_woken(broken) => return Err(why.into()),
         }
         bundles.finish(notices).await;
         Ok(())
@@ -197,11 +200,14 @@ impl Outgoing {
         beat.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             let bundle = tokio::select! {
+                // Any bundle does the work of a beat.
+                biased;
                 item = queue.next() => match item {
                     Some(item) => {
-                        let bundle = bundle(item, queue, &self.arrivals, &mut packer);
+                        let mut bundle = bundle(item, queue, &self.arrivals, &mut packer, bundles.fields());
                         // Read after the last message was taken: see `synced`.
-                        StreamBundle { synced: self.hello.synced().take_risen(&mut reported), ..bundle }
+                        bundle.synced = self.hello.synced().take_risen(&mut reported);
+                        bundle
                     }
                     None => return Ok(()),
                 },
@@ -242,8 +248,14 @@ impl Outgoing {
     }
 }
 
-/// A bundle of `first` and further queued messages, up to the size limit.
-fn bundle(first: OutboxItem, queue: &mut OutboxEnd, arrivals: &Arrivals, packer: &mut Packer) -> StreamBundle {
+/// A bundle of `first` and further queued messages, up to the size limit. Its `messages` go to `fields`.
+fn bundle(
+    first: OutboxItem,
+    queue: &mut OutboxEnd,
+    arrivals: &Arrivals,
+    packer: &mut Packer,
+    fields: &mut Fields,
+) -> StreamBundle {
     let (mut bundle, mut heartbeats) = (StreamBundle::default(), Vec::new());
     let mut bytes = 0;
     let mut next = Some(first);
@@ -253,7 +265,7 @@ fn bundle(first: OutboxItem, queue: &mut OutboxEnd, arrivals: &Arrivals, packer:
             OutboxItem::Heartbeats(of_turn) => heartbeats.extend(of_turn),
             OutboxItem::Message(message) => {
                 arrivals.add(&message, &mut bundle);
-                bundle.messages.push(convert::to_wire(message));
+                convert::write(message, fields);
             }
         }
         next = queue.try_next_within(FULL_BUNDLE_BYTES.saturating_sub(bytes));

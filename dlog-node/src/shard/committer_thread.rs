@@ -13,7 +13,6 @@ use dlog_metrics::Metrics;
 use dlog_shard::{Committed, Committer, CommitterMessage, CommitterOutput, CommitterPort, DiskLoad, FlusherMessage};
 use dlog_storage::{OsDisk, StorageError};
 use std::sync::{Arc, mpsc};
-use std::time::Instant;
 
 /// The receivers of a committer's outputs.
 pub struct CommitterChannels {
@@ -36,7 +35,7 @@ struct Port {
     queue: Queue<CommitterMessage>,
     channels: CommitterChannels,
     /// When the operation in flight began.
-    began: Instant,
+    began: MonotonicTime,
     level: SpaceLevel,
     /// Whether the last write of a group failed for lack of space.
     waits_for_space: bool,
@@ -56,7 +55,7 @@ pub fn run(
     let mut port = Port {
         queue: Queue::new(queue),
         channels,
-        began: Instant::now(),
+        began: MonotonicTime::default(),
         level: SpaceLevel::Ample,
         waits_for_space: false,
         checkpoint_failed: false,
@@ -79,9 +78,9 @@ impl CommitterPort for Port {
         let channels = &mut self.channels;
         match output {
             CommitterOutput::Begins(work) => {
-                channels.stalls.committer.set(Some(work), channels.clock.now());
+                self.began = channels.clock.now();
+                channels.stalls.committer.set(Some(work), self.began);
                 channels.health.committer.begin();
-                self.began = Instant::now();
             }
             CommitterOutput::Rests => {
                 channels.stalls.committer.set(None, channels.clock.now());
@@ -89,9 +88,10 @@ impl CommitterPort for Port {
             }
             CommitterOutput::Waits(work) => channels.stalls.committer.set(Some(work), channels.clock.now()),
             CommitterOutput::Committed(committed) => {
-                channels.stalls.committed(channels.clock.now());
+                let now = channels.clock.now();
+                channels.stalls.committed(now);
                 self.waits_for_space = false;
-                self.report_committed(committed);
+                self.report_committed(committed, now);
             }
             CommitterOutput::Finished { received, since, synced } => {
                 channels.inbox.received().release(received);
@@ -147,14 +147,14 @@ impl CommitterPort for Port {
 }
 
 impl Port {
-    fn report_committed(&self, committed: Committed) {
+    fn report_committed(&self, committed: Committed, now: MonotonicTime) {
         let Committed { group, writes, truncated, count, bytes, synced } = committed;
         let channels = &self.channels;
         // Note the group before any message depends on it.
         channels.synced.1.note(channels.synced.0, group);
         channels.inbox.send(ShardMessage::Committed { group, writes, truncated });
         if synced {
-            let took = self.began.elapsed();
+            let took = now.since(self.began);
             channels.stats.record(took);
             channels.metrics.journal_sync.observe_duration(took);
             channels.metrics.group_bytes.observe(bytes as u64);

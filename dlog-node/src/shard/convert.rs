@@ -1,97 +1,159 @@
-//! Converts consensus messages to and from protobuf. Their content is validated by
-//! `dlog-consensus`.
+//! Writes and reads consensus messages as the `RaftMessage`s of `peer.proto`, whose tags these are.
+//! Their content is validated by `dlog-consensus`.
 
+use bytes::Bytes;
 use dlog_consensus::{MessageKind, PeerMessage, WireEntry, WireSnapshot};
 use dlog_core::{BatchHeader, FrameKind, LogId, LogIndex, ReplicaId, Term};
+use dlog_protocol::peer_stream::fields::{Fields, Malformed, SHARED_BYTES_MIN, Value, take_field};
 use dlog_protocol::v1;
+use prost::Message;
 
-/// Converts a message to protobuf.
-pub fn to_wire(message: PeerMessage) -> v1::RaftMessage {
-    v1::RaftMessage {
-        log: message.log.0,
-        from: message.from.0,
-        to: message.to.0,
-        kind: message.kind.number().into(),
-        term: message.term.0,
-        log_term: message.log_term.0,
-        index: message.index.0,
-        commit: message.commit.0,
-        commit_term: message.commit_term.0,
-        entries: message.entries.into_iter().map(entry_to_wire).collect(),
-        reject: message.reject,
-        reject_hint: message.reject_hint.0,
-        context: message.context,
-        priority: message.priority,
-        snapshot: message.snapshot.map(|snapshot| Box::new(snapshot_to_wire(*snapshot))),
-    }
+/// The tag of a bundle's `messages`.
+const MESSAGES: u8 = 2;
+
+/// Why one message of a bundle can't be read.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Unreadable {
+    #[error(transparent)]
+    Malformed(#[from] Malformed),
+    #[error("message kind {0} is not known")]
+    MessageKind(u64),
+    #[error("entry kind {0} is not known")]
+    EntryKind(u64),
+    #[error("the base offset of entry {0} was damaged on its way")]
+    BaseOffset(LogIndex),
 }
 
-fn snapshot_to_wire(snapshot: WireSnapshot) -> v1::RaftSnapshot {
-    v1::RaftSnapshot {
-        index: snapshot.index.0,
-        term: snapshot.term.0,
-        membership: snapshot.membership,
-        data: snapshot.data,
-    }
+/// Adds a message to the fields of a bundle.
+pub fn write(message: PeerMessage, bundle: &mut Fields) {
+    bundle.nested(MESSAGES, |fields| {
+        fields.number(1, message.log.0);
+        fields.number(2, message.from.0);
+        fields.number(3, message.to.0);
+        fields.number(4, message.kind.number().into());
+        fields.number(5, message.term.0);
+        fields.number(6, message.log_term.0);
+        fields.number(7, message.index.0);
+        fields.number(8, message.commit.0);
+        fields.number(9, message.commit_term.0);
+        for entry in message.entries {
+            fields.nested(10, |fields| write_entry(entry, fields));
+        }
+        fields.number(11, message.reject.into());
+        fields.number(12, message.reject_hint.0);
+        if !message.context.is_empty() {
+            fields.bytes(13, message.context);
+        }
+        // An `sint64` has its sign in the lowest bit.
+        fields.number(14, ((message.priority << 1) ^ (message.priority >> 63)) as u64);
+        if let Some(snapshot) = message.snapshot {
+            let WireSnapshot { index, term, membership, data } = *snapshot;
+            let snapshot = v1::RaftSnapshot { index: index.0, term: term.0, membership, data };
+            fields.bytes(15, snapshot.encode_to_vec().into());
+        }
+    });
 }
 
-fn entry_to_wire(entry: WireEntry) -> v1::RaftEntry {
-    v1::RaftEntry {
-        term: entry.term.0,
-        index: entry.index.0,
-        kind: u32::from(entry.kind as u8),
-        base_offset: BatchHeader::raw_base_offset(&entry.payload).filter(|_| entry.kind == FrameKind::Records),
-        payload: entry.payload,
-    }
+fn write_entry(entry: WireEntry, fields: &mut Fields) {
+    let base_offset = BatchHeader::raw_base_offset(&entry.payload).filter(|_| entry.kind == FrameKind::Records);
+    fields.number(1, entry.term.0);
+    fields.number(2, entry.index.0);
+    fields.number(3, entry.kind as u64);
+    fields.bytes(4, entry.payload);
+    fields.optional_number(5, base_offset);
 }
 
-/// Converts a message from protobuf.
+/// Passes each message of a bundle to `take`, or else its log and why it can't be read. Returns the
+/// bundle's other fields. Large batches stay slices of `bundle`; see [`copy_batches`].
 ///
 /// # Errors
-/// If a field has an unknown kind, or a batch's base offset is damaged.
-pub fn from_wire(message: v1::RaftMessage) -> Result<PeerMessage, String> {
-    let kind = u8::try_from(message.kind).ok().and_then(MessageKind::from_number);
-    Ok(PeerMessage {
-        log: LogId(message.log),
-        from: ReplicaId(message.from),
-        to: ReplicaId(message.to),
-        kind: kind.ok_or_else(|| format!("message kind {} is not known", message.kind))?,
-        term: Term(message.term),
-        log_term: Term(message.log_term),
-        index: LogIndex(message.index),
-        commit: LogIndex(message.commit),
-        commit_term: Term(message.commit_term),
-        entries: message.entries.into_iter().map(entry_from_wire).collect::<Result<_, _>>()?,
-        reject: message.reject,
-        reject_hint: LogIndex(message.reject_hint),
-        context: message.context,
-        priority: message.priority,
-        snapshot: message.snapshot.map(|snapshot| Box::new(snapshot_from_wire(*snapshot))),
-    })
+/// If the bytes are no bundle.
+pub fn read_bundle(
+    bundle: &Bytes,
+    mut take: impl FnMut(Result<PeerMessage, (LogId, Unreadable)>),
+) -> Result<v1::StreamBundle, Malformed> {
+    let (mut rest, mut others) = (&bundle[..], v1::StreamBundle::default());
+    while !rest.is_empty() {
+        let before = rest;
+        match take_field(&mut rest)? {
+            (tag, Value::Bytes(fields)) if tag == u64::from(MESSAGES) => {
+                let nobody = (LogId(0), ReplicaId(0), ReplicaId(0));
+                let mut message = PeerMessage::blank(MessageKind::Append, nobody, Term::ZERO, LogIndex::ZERO);
+                match read(fields, bundle, &mut message) {
+                    Ok(()) => take(Ok(message)),
+                    Err(why) => take(Err((message.log, why))),
+                }
+            }
+            _ => others.merge(&before[..before.len() - rest.len()]).map_err(|_| Malformed)?,
+        }
+    }
+    Ok(others)
 }
 
-fn snapshot_from_wire(snapshot: v1::RaftSnapshot) -> WireSnapshot {
-    WireSnapshot {
-        index: LogIndex(snapshot.index),
-        term: Term(snapshot.term),
-        membership: snapshot.membership,
-        data: snapshot.data,
+fn read(mut rest: &[u8], bundle: &Bytes, message: &mut PeerMessage) -> Result<(), Unreadable> {
+    let mut kind = 0;
+    while !rest.is_empty() {
+        match take_field(&mut rest)? {
+            (1, Value::Number(log)) => message.log = LogId(log),
+            (2, Value::Number(from)) => message.from = ReplicaId(from),
+            (3, Value::Number(to)) => message.to = ReplicaId(to),
+            (4, Value::Number(number)) => kind = number,
+            (5, Value::Number(term)) => message.term = Term(term),
+            (6, Value::Number(term)) => message.log_term = Term(term),
+            (7, Value::Number(index)) => message.index = LogIndex(index),
+            (8, Value::Number(index)) => message.commit = LogIndex(index),
+            (9, Value::Number(term)) => message.commit_term = Term(term),
+            (10, Value::Bytes(fields)) => message.entries.push(read_entry(fields, bundle)?),
+            (11, Value::Number(reject)) => message.reject = reject != 0,
+            (12, Value::Number(index)) => message.reject_hint = LogIndex(index),
+            (13, Value::Bytes(context)) => message.context = Bytes::copy_from_slice(context),
+            (14, Value::Number(signed)) => message.priority = (signed >> 1) as i64 ^ -((signed & 1) as i64),
+            (15, Value::Bytes(fields)) => message.snapshot = Some(read_snapshot(fields)?),
+            (0..=15, _) => return Err(Malformed.into()),
+            _ => {}
+        }
     }
+    message.kind = u8::try_from(kind).ok().and_then(MessageKind::from_number).ok_or(Unreadable::MessageKind(kind))?;
+    Ok(())
 }
 
-fn entry_from_wire(entry: v1::RaftEntry) -> Result<WireEntry, String> {
-    if entry.base_offset.is_some() && entry.base_offset != BatchHeader::raw_base_offset(&entry.payload) {
-        return Err(format!("the base offset of entry {} was damaged on its way", entry.index));
+fn read_snapshot(fields: &[u8]) -> Result<Box<WireSnapshot>, Malformed> {
+    let v1::RaftSnapshot { index, term, membership, data } = Message::decode(fields).map_err(|_| Malformed)?;
+    Ok(Box::new(WireSnapshot { index: LogIndex(index), term: Term(term), membership, data }))
+}
+
+fn read_entry(mut rest: &[u8], bundle: &Bytes) -> Result<WireEntry, Unreadable> {
+    let (mut term, mut index, mut kind, mut payload, mut base_offset) = Default::default();
+    while !rest.is_empty() {
+        match take_field(&mut rest)? {
+            (1, Value::Number(number)) => term = Term(number),
+            (2, Value::Number(number)) => index = LogIndex(number),
+            (3, Value::Number(number)) => kind = number,
+            (4, Value::Bytes(bytes)) => payload = bytes,
+            (5, Value::Number(number)) => base_offset = Some(number),
+            (0..=5, _) => return Err(Malformed.into()),
+            _ => {}
+        }
     }
-    let kind = u8::try_from(entry.kind).ok().and_then(FrameKind::from_number);
-    Ok(WireEntry {
-        term: Term(entry.term),
-        index: LogIndex(entry.index),
-        kind: kind.ok_or_else(|| format!("entry kind {} is not known", entry.kind))?,
-        // A slice of the transport's buffer would keep all of it in memory for as long as one entry
-        // is cached.
-        payload: bytes::Bytes::copy_from_slice(&entry.payload),
-    })
+    if base_offset.is_some() && base_offset != BatchHeader::raw_base_offset(payload) {
+        return Err(Unreadable::BaseOffset(index));
+    }
+    let kind = u8::try_from(kind).ok().and_then(FrameKind::from_number).ok_or(Unreadable::EntryKind(kind))?;
+    let payload = if is_shared(kind, payload) { bundle.slice_ref(payload) } else { Bytes::copy_from_slice(payload) };
+    Ok(WireEntry { term, index, kind, payload })
+}
+
+/// Other entries may be kept for long, and a slice keeps its whole bundle in memory.
+fn is_shared(kind: FrameKind, payload: &[u8]) -> bool {
+    kind == FrameKind::Records && payload.len() >= SHARED_BYTES_MIN
+}
+
+/// Gives each batch of these messages a buffer of its own, so that their bundle can be freed.
+pub fn copy_batches(messages: &mut [PeerMessage]) {
+    let entries = messages.iter_mut().flat_map(|message| &mut message.entries);
+    for entry in entries.filter(|entry| is_shared(entry.kind, &entry.payload)) {
+        entry.payload = Bytes::copy_from_slice(&entry.payload);
+    }
 }
 
 /// The size of a message in a queue: its payloads and a fixed overhead.
@@ -101,72 +163,5 @@ pub fn weight(message: &PeerMessage) -> usize {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use bytes::Bytes;
-    use dlog_protocol::v1::RaftMessageKind;
-
-    #[test]
-    fn every_kind_has_its_published_number() {
-        for kind in MessageKind::ALL {
-            let published = RaftMessageKind::try_from(i32::from(kind.number())).expect("a number of peer.proto");
-            assert_eq!(format!("{kind:?}"), format!("{published:?}"));
-        }
-    }
-
-    #[test]
-    fn every_kind_survives_the_wire() {
-        for kind in MessageKind::ALL {
-            let message = PeerMessage {
-                log: LogId(1),
-                from: ReplicaId(2),
-                to: ReplicaId(3),
-                kind,
-                term: Term(4),
-                log_term: Term(5),
-                index: LogIndex(6),
-                commit: LogIndex(7),
-                commit_term: Term(8),
-                entries: vec![WireEntry {
-                    term: Term(9),
-                    index: LogIndex(10),
-                    kind: FrameKind::Records,
-                    payload: Bytes::from_static(b"x"),
-                }],
-                reject: true,
-                reject_hint: LogIndex(11),
-                context: Bytes::from_static(b"c"),
-                priority: -12,
-                snapshot: (kind == MessageKind::Snapshot).then(|| {
-                    Box::new(WireSnapshot {
-                        index: LogIndex(13),
-                        term: Term(14),
-                        membership: Bytes::from_static(b"m"),
-                        data: Bytes::from_static(b"d"),
-                    })
-                }),
-            };
-            assert_eq!(from_wire(to_wire(message.clone())), Ok(message));
-        }
-    }
-
-    #[test]
-    fn a_damaged_base_offset_is_no_gap() {
-        let at = |end| dlog_core::copy::closing_marker(dlog_core::Offset(end));
-        let entry = WireEntry { term: Term(1), index: LogIndex(2), kind: FrameKind::Records, payload: at(3) };
-        let sent = entry_to_wire(entry.clone());
-        assert!(entry_from_wire(v1::RaftEntry { payload: at(77), ..sent.clone() }).is_err());
-        let of_old_node = v1::RaftEntry { base_offset: None, ..sent.clone() };
-        assert_eq!([sent, of_old_node].map(entry_from_wire), [Ok(entry.clone()), Ok(entry)]);
-    }
-
-    #[test]
-    fn unknown_kinds_are_refused() {
-        for kind in [-1, 0, 99, 257] {
-            assert!(from_wire(v1::RaftMessage { kind, ..Default::default() }).is_err(), "{kind}");
-        }
-        let entries = vec![v1::RaftEntry { kind: 99, ..Default::default() }];
-        let kind = RaftMessageKind::Append.into();
-        assert!(from_wire(v1::RaftMessage { kind, entries, ..Default::default() }).is_err());
-    }
-}
+#[path = "convert_tests.rs"]
+mod tests;

@@ -65,6 +65,9 @@ impl Packer {
 
     /// Puts all heartbeats of a bundle into it. That bundle must be the next to be sent.
     pub fn pack(&mut self, all: Vec<Heartbeat>, bundle: &mut v1::StreamBundle) {
+        if all.is_empty() {
+            return;
+        }
         let (mut responses, mut heartbeats): (Vec<_>, Vec<_>) = all.into_iter().partition(|it| it.is_response);
         if let Some([of_heartbeats, of_responses]) = &mut self.histories {
             let unless_empty = |runs: v1::HeartbeatRuns| Some(runs).filter(|runs| !runs.logs.is_empty());
@@ -107,6 +110,10 @@ impl Unpacker {
     /// # Errors
     /// A text, if they are invalid. Later bundles of the connection can't be read then.
     pub fn unpack(&mut self, bundle: &mut v1::StreamBundle) -> Result<Vec<Heartbeat>, String> {
+        let has_new = bundle.heartbeats.is_some() || bundle.heartbeat_responses.is_some();
+        if !has_new && bundle.repeated_heartbeats.is_none() && bundle.repeated_responses.is_none() {
+            return Ok(Vec::new());
+        }
         let heartbeats = self.of_columns(bundle.heartbeats.take().unwrap_or_default(), false)?;
         let responses = self.of_columns(bundle.heartbeat_responses.take().unwrap_or_default(), true)?;
         let [of_heartbeats, of_responses] = &mut self.histories;

@@ -7,10 +7,15 @@ use crate::shard::inbox::{Inbox, ShardMessage};
 use dlog_consensus::{MessageKind, PeerMessage};
 use dlog_core::{LogId, NodeId, ShardId, limits};
 use dlog_shard::FairQueue;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, RwLock};
 use tokio::sync::mpsc;
+
+/// Only a single message makes a larger bundle. A small append waits for the bundle before it, and
+/// for the rest of its own: at 5 MB/s, each takes 25 ms.
+pub const FULL_BUNDLE_BYTES: usize = 128 * limits::KIB;
+const _: () = assert!(FULL_BUNDLE_BYTES <= limits::PEER_BUNDLE_BYTES_MAX);
 
 /// Appends have their own streams to each peer, so that a heartbeat never waits behind a megabyte of
 /// entries. All appends of a group use the same stream, so their order holds.
@@ -49,34 +54,40 @@ impl OutboxItem {
     }
 }
 
-/// The messages of one replicator turn, by peer.
+/// The messages of one replicator turn, by stream. It is used again for the next turn.
 #[derive(Default)]
-pub struct TurnMessages(BTreeMap<(NodeId, Priority), Turn>);
+pub struct TurnMessages {
+    by_stream: BTreeMap<(NodeId, Priority), Turn>,
+    has_any: bool,
+}
 
 #[derive(Default)]
 struct Turn {
     heartbeats: Vec<Heartbeat>,
-    messages: Vec<PeerMessage>,
+    items: Vec<OutboxItem>,
 }
 
 impl TurnMessages {
     pub fn push(&mut self, message: PeerMessage) {
-        let turn = self.0.entry((message.to.node(), Priority::of(&message))).or_default();
+        self.has_any = true;
+        let turn = self.by_stream.entry((message.to.node(), Priority::of(&message))).or_default();
         match Heartbeat::of(&message) {
             Some(heartbeat) => turn.heartbeats.push(heartbeat),
-            None => turn.messages.push(message),
+            None => turn.items.push(OutboxItem::Message(message)),
         }
     }
 }
 
 impl Turn {
-    fn into_items(self) -> Vec<OutboxItem> {
-        let heartbeats = Some(self.heartbeats).filter(|heartbeats| !heartbeats.is_empty());
-        heartbeats
-            .map(OutboxItem::Heartbeats)
-            .into_iter()
-            .chain(self.messages.into_iter().map(OutboxItem::Message))
-            .collect()
+    fn is_empty(&self) -> bool {
+        self.heartbeats.is_empty() && self.items.is_empty()
+    }
+
+    fn take_items(&mut self) -> Vec<OutboxItem> {
+        if !self.heartbeats.is_empty() {
+            self.items.insert(0, OutboxItem::Heartbeats(std::mem::take(&mut self.heartbeats)));
+        }
+        std::mem::take(&mut self.items)
     }
 }
 
@@ -136,7 +147,7 @@ impl OutboxEnd {
 fn new_queue(priority: Priority) -> (Outbox, OutboxEnd) {
     let (sender, receiver) = mpsc::unbounded_channel();
     let queued = Arc::<AtomicUsize>::default();
-    let end = OutboxEnd { receiver, items: FairQueue::default(), priority, queued: Arc::clone(&queued) };
+    let end = OutboxEnd { receiver, items: FairQueue::new(FULL_BUNDLE_BYTES), priority, queued: Arc::clone(&queued) };
     (Outbox { sender, queued }, end)
 }
 
@@ -188,16 +199,16 @@ impl Outboxes {
 
     /// Queues the messages of one turn. If a peer's queue is full, its messages are dropped, and
     /// their senders are informed. Messages to this node or to an unknown one are dropped silently.
-    pub fn send(&self, messages: TurnMessages, shard: ShardId, inbox: &Inbox) {
-        if messages.0.is_empty() {
+    pub fn send(&self, messages: &mut TurnMessages, shard: ShardId, inbox: &Inbox) {
+        if !std::mem::take(&mut messages.has_any) {
             return;
         }
         let map = self.by_peer.read().expect("no holder panics");
-        let mut lost = BTreeSet::new();
-        for (stream, turn) in messages.0 {
-            let Some(outboxes) = map.get(&stream) else { continue };
+        let mut lost = Vec::new();
+        for (stream, turn) in messages.by_stream.iter_mut().filter(|(_, turn)| !turn.is_empty()) {
+            let mut turn = turn.take_items();
+            let Some(outboxes) = map.get(stream) else { continue };
             let outbox = of_shard(outboxes, shard);
-            let mut turn = turn.into_items();
             let before = outbox.queued.load(Ordering::Relaxed);
             let mut bytes = 0;
             turn.retain(|item| {
@@ -206,7 +217,7 @@ impl Outboxes {
                 if fits {
                     bytes += weight;
                 } else if let OutboxItem::Message(message) = item {
-                    lost.insert((message.from, message.to));
+                    lost.push((message.from, message.to));
                 }
                 fits
             });
@@ -216,6 +227,8 @@ impl Outboxes {
                 outbox.queued.fetch_sub(bytes, Ordering::Relaxed);
             }
         }
+        lost.sort_unstable();
+        lost.dedup();
         // The other logs have lost nothing, and would send all that they have in flight again.
         for (replica, peer) in lost {
             inbox.send(ShardMessage::Dropped { replica, peer });
@@ -275,13 +288,13 @@ mod tests {
         let mut end = outboxes.open(NodeId(2), Priority::Bulk, 1).remove(0);
         assert!(outboxes.open(NodeId(2), Priority::Bulk, 1).is_empty(), "it is open already");
         let size = limits::PEER_QUEUE_BYTES_MAX / 2;
-        outboxes.send(turn_of([append(size), append(size), append(1)]), ShardId(0), &inbox);
+        outboxes.send(&mut turn_of([append(size), append(size), append(1)]), ShardId(0), &inbox);
         assert!(matches!(queue.try_recv(), Ok(ShardMessage::Dropped { peer, .. }) if peer == append(0).to));
         assert_eq!(outboxes.queued(), [(NodeId(2), Priority::Bulk, weight(&append(size)) + weight(&append(1)))]);
         assert_eq!(payload(end.try_next()), Some(size), "the first fits");
         assert_eq!(payload(end.try_next()), Some(1), "a small one fits behind it");
         assert!(end.try_next().is_none());
-        outboxes.send(turn_of([append(size)]), ShardId(0), &inbox);
+        outboxes.send(&mut turn_of([append(size)]), ShardId(0), &inbox);
         assert!(end.try_next().is_some(), "taking gives the bytes back");
         assert!(queue.try_recv().is_err());
     }
@@ -291,7 +304,7 @@ mod tests {
         let outboxes = Outboxes::default();
         let mut ends = outboxes.open(NodeId(2), Priority::Bulk, 2);
         for shard in [0, 1, 2, 1, 0] {
-            outboxes.send(turn_of([append(shard.into())]), ShardId(shard), &Inbox::new().0);
+            outboxes.send(&mut turn_of([append(shard.into())]), ShardId(shard), &Inbox::new().0);
         }
         assert_eq!(outboxes.queued(), [(NodeId(2), Priority::Bulk, 5 * weight(&append(0)) + 4)]);
         let shards = ends.iter_mut().map(|end| Vec::from_iter(std::iter::from_fn(|| payload(end.try_next()))));
@@ -302,11 +315,11 @@ mod tests {
     fn a_small_append_passes_those_of_other_logs() {
         let outboxes = Outboxes::default();
         let mut end = outboxes.open(NodeId(2), Priority::Bulk, 1).remove(0);
-        outboxes.send(turn_of([append(9000), append(8000), append(2)]), ShardId(0), &Inbox::new().0);
-        assert_eq!(payload(end.try_next()), Some(9000));
-        outboxes.send(turn_of([PeerMessage { log: LogId(2), ..append(100) }]), ShardId(0), &Inbox::new().0);
+        outboxes.send(&mut turn_of([append(90_000), append(180_000), append(2)]), ShardId(0), &Inbox::new().0);
+        assert_eq!(payload(end.try_next()), Some(90_000));
+        outboxes.send(&mut turn_of([PeerMessage { log: LogId(2), ..append(100) }]), ShardId(0), &Inbox::new().0);
         assert_eq!(Vec::from_iter(std::iter::from_fn(|| payload(end.try_next_within(5000)))), [100]);
-        assert_eq!(Vec::from_iter(std::iter::from_fn(|| payload(end.try_next()))), [8000, 2]);
+        assert_eq!(Vec::from_iter(std::iter::from_fn(|| payload(end.try_next()))), [180_000, 2]);
     }
 
     #[test]
@@ -315,7 +328,7 @@ mod tests {
         let mut end = outboxes.open(NodeId(2), Priority::Consensus, 1).remove(0);
         let of_kind = |kind| PeerMessage { kind, entries: Vec::new(), ..append(0) };
         let (heartbeat, vote) = (of_kind(MessageKind::Heartbeat), of_kind(MessageKind::RequestVote));
-        outboxes.send(turn_of([heartbeat.clone(), vote.clone(), heartbeat.clone()]), ShardId(0), &Inbox::new().0);
+        outboxes.send(&mut turn_of([heartbeat.clone(), vote.clone(), heartbeat.clone()]), ShardId(0), &Inbox::new().0);
         let expected = Heartbeat::of(&heartbeat).expect("it says no more");
         assert!(matches!(end.try_next(), Some(OutboxItem::Heartbeats(both)) if both == [expected; 2]));
         assert!(matches!(end.try_next(), Some(OutboxItem::Message(message)) if message == vote));

@@ -25,7 +25,7 @@ use dlog_core::transaction::CheckId;
 use dlog_core::write::{Create, LogPoint};
 use dlog_core::{Frame, LogId, LogIndex, MonotonicTime, Offset, ReplicaId, RequestId, ShardId};
 use dlog_metrics::Metrics;
-use dlog_shard::{CommitterMessage, MESSAGES_PER_TURN, Next, Replicator, SegmentCommand};
+use dlog_shard::{CommitterMessage, MESSAGES_PER_TURN, Replicator, SegmentCommand};
 use dlog_storage::log::retention::RetentionLimits;
 use outputs::{Port, Published};
 use repairs::Repairs;
@@ -66,6 +66,17 @@ pub struct ReplicatorChannels {
     pub clock_agreement: Arc<ClockAgreement>,
     /// For tasks, since a turn may run on a thread outside the runtime.
     pub runtime: tokio::runtime::Handle,
+}
+
+/// When a replicator needs its next turn, apart from those for ticks.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum NextTurn {
+    Now,
+    /// With the next message, or after this time.
+    Within(Duration),
+    WithMessage,
+    /// It has stopped.
+    Never,
 }
 
 /// A caller that waits for a reply.
@@ -136,9 +147,9 @@ impl ReplicatorShell {
     }
 
     /// Runs one turn: handles queued messages, and a tick if one is due.
-    pub fn turn(&mut self) -> Next {
+    pub fn turn(&mut self) -> NextTurn {
         if self.replicator.is_stopped() {
-            return Next::Never;
+            return NextTurn::Never;
         }
         for _ in 0..MESSAGES_PER_TURN {
             let Ok(message) = self.queue.try_recv() else { break };
@@ -155,13 +166,15 @@ impl ReplicatorShell {
         self.port.send_messages();
         self.port.begin_reads(now, self.replicator.host());
         if self.stopping {
-            return Next::Never;
+            return NextTurn::Never;
         }
         if !self.queue.is_empty() {
-            return Next::Now;
+            return NextTurn::Now;
         }
-        let due = notice.map_or(self.next_tick, |notice| notice.min(self.next_tick));
-        Next::After(due.since(self.clock.now()))
+        match notice {
+            Some(due) if due < self.next_tick => NextTurn::Within(due.since(self.clock.now())),
+            _ => NextTurn::WithMessage,
+        }
     }
 
     /// How long until the next tick.
@@ -211,7 +224,7 @@ impl ReplicatorShell {
                 self.ask(replica, reply, |request| Input::ReadIndex { request });
             }
             ShardMessage::MoveLogStart { replica, to, reply } => self.delete_below(replica, to, reply),
-            ShardMessage::Peers(messages) => self.hear(messages),
+            ShardMessage::Peers(messages) => self.hear(now, messages),
             ShardMessage::Space(space) => self.replicator.set_disk(now, self.disk.set_space(space)),
             ShardMessage::Committed { group, writes, truncated } => {
                 self.replicator.committed(now, group, writes, truncated);
@@ -284,13 +297,15 @@ impl ReplicatorShell {
         self.replicator.host().get(replica).map(|found| found.producers()).unwrap_or_default()
     }
 
-    fn hear(&mut self, messages: FromPeers) {
+    fn hear(&mut self, now: MonotonicTime, messages: FromPeers) {
         self.replicator.add_received(messages.bytes);
         if !messages.arrivals.is_empty() {
             self.port.command(SegmentCommand::Arrivals(messages.arrivals));
         }
-        let now = self.clock.now();
-        for message in messages.heartbeats.into_iter().map(PeerMessage::from).chain(messages.messages) {
+        for heartbeat in messages.heartbeats {
+            self.replicator.receive(now, PeerMessage::from(heartbeat));
+        }
+        for message in messages.messages {
             self.replicator.receive(now, message);
         }
     }

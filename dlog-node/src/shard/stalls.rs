@@ -79,7 +79,7 @@ impl StallWatch {
         let now = self.committed[0];
         let from = since.max(std::mem::replace(&mut self.committed[1], now));
         let took = now.since(from);
-        if took < PAUSE_MIN {
+        if took < PAUSE_MIN || (took < STALL && !tracing::enabled!(tracing::Level::DEBUG)) {
             return None;
         }
         let cause = self.committer.longest(from, now).map_or("processor", Work::name);

@@ -30,7 +30,6 @@ pub(super) struct Batch {
 }
 
 /// Invariant: the writes of one log leave in the order in which they came.
-#[derive(Default)]
 pub(super) struct WriteQueue {
     /// Writes that were chosen for a group, and that nothing may pass any more.
     chosen: VecDeque<Queued>,
@@ -43,6 +42,13 @@ pub(super) struct WriteQueue {
 }
 
 impl WriteQueue {
+    /// No group is full with less than `group_bytes`.
+    pub(super) fn new(group_bytes: usize) -> WriteQueue {
+        let (chosen, gathered, batches) = Default::default();
+        let waiting = FairQueue::new(group_bytes);
+        WriteQueue { chosen, waiting, gathered, gathered_bytes: 0, batches, next_batch: 0 }
+    }
+
     /// Queues the writes of a message. There must be at least one. Frames of the replicas in `once` wait
     /// for [`WriteQueue::release`].
     pub(super) fn push(
@@ -165,7 +171,7 @@ mod tests {
 
     #[test]
     fn only_a_log_that_is_written_once_waits_for_its_round() {
-        let mut queue = WriteQueue::default();
+        let mut queue = WriteQueue::new(100 << 10);
         push(&mut queue, &[(7, 2), (1, 3), (7, 1)]);
         assert_eq!((commit(&mut queue), queue.has_passed(queue.mark())), (vec![3], false));
         queue.release();
@@ -174,7 +180,7 @@ mod tests {
 
     #[test]
     fn a_quiet_log_goes_first_and_alone_and_starves_nobody() {
-        let mut queue = WriteQueue::default();
+        let mut queue = WriteQueue::new(100 << 10);
         push(&mut queue, &[(1, 60), (2, 70), (1, 61), (2, 900)]);
         let mark = queue.mark();
         let mut groups = Vec::new();

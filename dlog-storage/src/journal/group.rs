@@ -87,7 +87,8 @@ impl GroupBuilder {
     /// The parts of the group in the order of the file. Payloads aren't copied.
     pub fn parts<'a>(&'a self, writes: &'a [ReplicaWrite]) -> Vec<&'a [u8]> {
         let (header, table) = self.head.split_at(GROUP_HEADER_BYTES);
-        let mut parts: Vec<&[u8]> = vec![&self.head];
+        let mut parts: Vec<&[u8]> = Vec::with_capacity(writes.len() + 4);
+        parts.push(&self.head);
         parts.extend(frames(writes).map(|frame| &frame.payload[..]).filter(|payload| !payload.is_empty()));
         let used = 2 * self.head.len() as u64 + self.payload_bytes;
         let gap = (self.bytes() - used) as usize;

@@ -170,8 +170,7 @@ impl<D: Disk> Journal<D> {
             Next::Filling(filling) => Some(filling.generation),
             Next::Ready(file) => Some(file.generation),
         };
-        let generations: Vec<u64> =
-            self.old.iter().map(|file| file.generation).chain([self.current.generation]).chain(next).collect();
+        let generations = self.old.iter().map(|file| file.generation).chain([self.current.generation]).chain(next);
         assert!(generations.is_sorted_by(|one, two| one < two), "generations rise");
     }
 

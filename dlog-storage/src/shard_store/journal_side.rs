@@ -14,7 +14,6 @@ use crate::recovery::{ShardPaths, Slots};
 use dlog_core::limits::{CHECKPOINT_LOGS_PER_FILE, CHECKPOINT_SPARE_FILES, JOURNAL_GROUP_BYTES_TARGET};
 use dlog_core::write::{ReplicaState, ReplicaWrite, WriteOp};
 use dlog_core::{Frame, FrameKind, GroupNumber, LogId, LogIndex, ReplicaId};
-use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A group of durable writes, for [`SegmentSide::follow`](super::SegmentSide::follow).
@@ -85,7 +84,7 @@ impl JournalNeed {
 }
 
 /// The replicas' states after a group, and the commit index of each write.
-type Staged = (BTreeMap<ReplicaId, ReplicaMeta>, Vec<LogIndex>);
+type Staged = (Vec<ReplicaMeta>, Vec<LogIndex>);
 
 /// The journal, and the state with which the next write is checked.
 ///
@@ -154,7 +153,8 @@ impl<D: Disk> JournalSide<D> {
                 false => self.unrecorded.remove(&write.replica),
             };
         }
-        for (replica, meta) in metas {
+        for meta in metas {
+            let replica = meta.state.replica;
             match meta.deleted {
                 Some(until) => {
                     self.metas.remove(&replica);
@@ -210,31 +210,39 @@ impl<D: Disk> JournalSide<D> {
     /// Checks these writes. Returns the replicas as they will be afterwards, and the commit index
     /// for each write's record.
     fn staged(&self, writes: &[ReplicaWrite]) -> Result<Staged, StorageError> {
-        let mut commits = Vec::with_capacity(writes.len());
-        let mut metas: BTreeMap<ReplicaId, ReplicaMeta> = BTreeMap::new();
-        for write in writes {
-            let replica = write.replica;
-            let known = self.metas.get(&replica);
-            let creates = write.ops.iter().filter(|op| matches!(op, WriteOp::Create(_))).count();
-            if let Some(WriteOp::Create(create)) = write.ops.first() {
-                if known.is_some() || metas.contains_key(&replica) || self.tombstones.contains_key(&replica) {
-                    return Err(StorageError::ReplicaExists { replica });
+        let mut by_replica = Vec::from_iter(writes.iter().enumerate().map(|(at, write)| (write.replica, at)));
+        by_replica.sort_unstable();
+        let (mut metas, mut commits) = (Vec::with_capacity(writes.len()), vec![LogIndex::ZERO; writes.len()]);
+        for of_replica in by_replica.chunk_by(|one, other| one.0 == other.0) {
+            let (replica, first) = of_replica[0];
+            metas.push(self.meta_before(&writes[first])?);
+            let meta = metas.last_mut().expect("just added");
+            for &(_, at) in of_replica {
+                match writes[at].ops.iter().rposition(|op| matches!(op, WriteOp::Create(_))) {
+                    Some(0) if at != first => return Err(StorageError::ReplicaExists { replica }),
+                    Some(0) | None => meta.apply(&writes[at])?,
+                    Some(_) => {
+                        return Err(StorageError::Invalid {
+                            detail: format!("replica {replica}: create is not the first"),
+                        });
+                    }
                 }
-                if creates > 1 {
-                    return Err(StorageError::Invalid { detail: format!("replica {replica} is created twice") });
-                }
-                metas.insert(replica, ReplicaMeta::create(write, create));
-            } else if creates > 0 {
-                return Err(StorageError::Invalid { detail: format!("replica {replica}: create is not the first") });
+                commits[at] = meta.recorded_commit();
             }
-            let meta = match metas.entry(replica) {
-                Entry::Occupied(staged) => staged.into_mut(),
-                Entry::Vacant(free) => free.insert(known.cloned().ok_or_else(|| unknown(replica))?),
-            };
-            meta.apply(write)?;
-            commits.push(meta.recorded_commit());
         }
         Ok((metas, commits))
+    }
+
+    /// A copy of the state to which a replica's first write of a group applies.
+    fn meta_before(&self, write: &ReplicaWrite) -> Result<ReplicaMeta, StorageError> {
+        let (replica, known) = (write.replica, self.metas.get(&write.replica));
+        match write.ops.first() {
+            Some(WriteOp::Create(_)) if known.is_some() || self.tombstones.contains_key(&replica) => {
+                Err(StorageError::ReplicaExists { replica })
+            }
+            Some(WriteOp::Create(create)) => Ok(ReplicaMeta::create(write, create)),
+            _ => known.cloned().ok_or_else(|| unknown(replica)),
+        }
     }
 
     /// Prepares a checkpoint with these tables, so that later snapshots can't bring older ones.

@@ -3,18 +3,21 @@
 
 use super::Formed;
 use crate::auth::Transport;
+use crate::base::polling::when_woken;
 use crate::peer::hello::{Admitted, HelloRefusal};
 use crate::peer::{arrivals, copies, removed, state};
 use crate::shard::heartbeats::{Heartbeat, Unpacker};
 use crate::shard::inbox::{FromPeers, Inbox};
 use crate::shard::{convert, shard_of};
 use crate::state::context::NodeContext;
+use bytes::Bytes;
 use dlog_consensus::PeerMessage;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{LogId, NodeId};
-use dlog_protocol::peer_stream::{self, BEAT_INTERVAL, Halves};
+use dlog_memory::{Pool, Reservation};
+use dlog_protocol::peer_stream::{self, BEAT_INTERVAL, Halves, MessageReader, READ_AHEAD_BYTES, ReadHalf};
 use dlog_protocol::status::to_message;
-use dlog_protocol::v1::{self, PeerBundle, PeerNotice, StreamBundle};
+use dlog_protocol::v1::{self, PeerBundle, PeerNotice};
 use dlog_protocol::wire::Wire;
 use dlog_replication::connectivity::PeerState;
 use std::net::IpAddr;
@@ -51,7 +54,7 @@ pub(crate) async fn serve(formed: &OnceLock<Formed>, stream: Wire, connection: P
     match admitted {
         Ok((formed, peer)) => tokio::select! {
             biased;
-            _ = formed.context.auth.node_refused(&connection.transport) => {}
+            _ = when_woken(formed.context.auth.node_refused(&connection.transport)) => {}
             () = carry(formed, peer, first, (bundles, notices)) => {}
         },
         Err(refused) => {
@@ -137,12 +140,15 @@ async fn carry(formed: &Formed, peer: Admitted, first: PeerBundle, (mut bundles,
     let bytes = formed.context.links.bytes(peer.node);
     let hear = async {
         let mut unpacker = Unpacker::new(peer.node, formed.context.node_id());
-        while let Ok(Some(bundle)) = bundles.next::<StreamBundle>().await {
+        // Votes and heartbeats never wait for the memory that appends hold.
+        let pool = (hello.priority() != v1::StreamPriority::Consensus).then(|| &formed.context.memory().peers);
+        while let Some((bundle, _memory)) = next_bundle(&mut bundles, pool).await {
             bytes.received.fetch_add(bundles.take_count(), Ordering::Relaxed);
-            // Record how far the peer has synced before acting on messages that depend on it.
-            formed.hello.note_synced(peer, &bundle.synced);
-            if !deliver(&formed.context, peer.node, bundle, &mut unpacker, &inboxes, &refusals).await {
-                break;
+            let Some(by_shard) = route(formed, peer, &bundle, &mut unpacker, &refusals) else { return };
+            for (inbox, messages) in inboxes.iter().zip(by_shard) {
+                if messages.bytes > 0 && !inbox.send_peers(messages).await {
+                    return;
+                }
             }
         }
     };
@@ -164,10 +170,23 @@ async fn carry(formed: &Formed, peer: Admitted, first: PeerBundle, (mut bundles,
     };
     tokio::select! {
         () = hear => {}
-        () = speak => {}
+        () = when_woken(speak) => {}
         // The peer connects again, and then gets the reason.
-        () = removed::seen(formed.context.catalogue.clone(), peer.node) => {}
+        () = when_woken(removed::seen(formed.context.catalogue.clone(), peer.node)) => {}
     }
+}
+
+/// The next bundle, with the reservation for its buffer. `None` if the stream must end.
+async fn next_bundle(
+    bundles: &mut MessageReader<ReadHalf>,
+    pool: Option<&Pool>,
+) -> Option<(Bytes, Option<Reservation>)> {
+    let length = bundles.next_length().await.ok()??;
+    let mut memory = pool.filter(|_| length > READ_AHEAD_BYTES).map(Pool::reservation);
+    if let Some(memory) = &mut memory {
+        memory.resize(length).await.ok()?;
+    }
+    Some((bundles.next_bytes().await.ok()??, memory))
 }
 
 /// What a stream has told its peer.
@@ -196,46 +215,44 @@ impl Told {
     }
 }
 
-/// Passes a bundle's messages to their shards. Returns `false` if the stream must end.
-async fn deliver(
-    context: &NodeContext,
-    peer: NodeId,
-    mut bundle: StreamBundle,
+/// Divides a bundle's messages among the shards. `None` if the stream must end.
+fn route(
+    formed: &Formed,
+    peer: Admitted,
+    bundle: &Bytes,
     unpacker: &mut Unpacker,
-    inboxes: &[Inbox],
     refusals: &mpsc::Sender<PeerNotice>,
-) -> bool {
-    let own = context.node_id();
-    let refuse = |log, text| refuse(context, peer, log, text, refusals);
-    let share = bundle.messages.len() / inboxes.len();
-    let empty = |_| FromPeers { messages: Vec::with_capacity(share), ..FromPeers::default() };
-    let mut by_shard: Vec<FromPeers> = inboxes.iter().map(empty).collect();
-    let Ok(heartbeats) = unpacker.unpack(&mut bundle).map_err(|text| refuse(None, text)) else { return false };
-    for heartbeat in heartbeats {
-        let messages = &mut by_shard[shard_of(heartbeat.to(), inboxes.len())];
-        messages.bytes += Heartbeat::WEIGHT;
-        messages.heartbeats.push(heartbeat);
-    }
-    for arrival in arrivals::unpack(own, &bundle) {
-        by_shard[shard_of(arrival.0, inboxes.len())].arrivals.push(arrival);
-    }
-    for message in bundle.messages {
-        let log = LogId(message.log);
-        match admit(own, peer, message) {
-            Ok(message) => {
-                let messages = &mut by_shard[shard_of(message.to, inboxes.len())];
+) -> Option<Vec<FromPeers>> {
+    let (own, shards) = (formed.context.node_id(), formed.context.shards.len());
+    let refuse = |log, text| refuse(&formed.context, peer.node, log, text, refusals);
+    let mut by_shard = Vec::from_iter((0..shards).map(|_| FromPeers::default()));
+    let others = convert::read_bundle(bundle, |read| match read {
+        Err((log, why)) => refuse(Some(log), why.to_string()),
+        Ok(message) => match check_parties(own, peer.node, &message) {
+            Err(text) => refuse(Some(message.log), text),
+            Ok(()) => {
+                let messages = &mut by_shard[shard_of(message.to, shards)];
                 messages.bytes += convert::weight(&message);
                 messages.messages.push(message);
             }
-            Err(text) => refuse(Some(log), text),
-        }
+        },
+    });
+    let mut others = others.ok()?;
+    // Record how far the peer has synced before acting on messages that depend on it.
+    formed.hello.note_synced(peer, &others.synced);
+    // A shard's cache counts only its own batches, so they may keep little else in memory.
+    for messages in by_shard.iter_mut().filter(|messages| 4 * messages.bytes < 3 * bundle.len()) {
+        convert::copy_batches(&mut messages.messages);
     }
-    for (inbox, messages) in inboxes.iter().zip(by_shard) {
-        if messages.bytes > 0 && !inbox.send_peers(messages).await {
-            return false;
-        }
+    for heartbeat in unpacker.unpack(&mut others).map_err(|text| refuse(None, text)).ok()? {
+        let messages = &mut by_shard[shard_of(heartbeat.to(), shards)];
+        messages.bytes += Heartbeat::WEIGHT;
+        messages.heartbeats.push(heartbeat);
     }
-    true
+    for arrival in arrivals::unpack(own, &others) {
+        by_shard[shard_of(arrival.0, shards)].arrivals.push(arrival);
+    }
+    Some(by_shard)
 }
 
 /// Tells a peer why one of its messages was dropped.
@@ -252,13 +269,12 @@ fn refuse(context: &NodeContext, peer: NodeId, log: Option<LogId>, text: String,
 }
 
 /// A stream carries messages of its own node's replicas to ours, and nothing else.
-fn admit(own: NodeId, peer: NodeId, message: v1::RaftMessage) -> Result<PeerMessage, String> {
-    let message = convert::from_wire(message)?;
+fn check_parties(own: NodeId, peer: NodeId, message: &PeerMessage) -> Result<(), String> {
     if message.from.node() != peer {
         return Err(format!("replica {} does not belong to node {peer}", message.from));
     }
     if message.to.node() != own {
         return Err(format!("replica {} does not belong to this node", message.to));
     }
-    Ok(message)
+    Ok(())
 }

@@ -56,7 +56,7 @@ impl Port {
 
     /// Sends the messages of this turn to other nodes.
     pub fn send_messages(&mut self) {
-        self.channels.outboxes.send(std::mem::take(&mut self.messages), self.channels.shard, &self.inbox);
+        self.channels.outboxes.send(&mut self.messages, self.channels.shard, &self.inbox);
     }
 
     /// Passes the reads for lagging peers that are due to the read thread.

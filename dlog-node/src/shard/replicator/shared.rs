@@ -3,8 +3,7 @@
 //! thread handles ticks, so that elections and the watch on the disk continue even if the runtime
 //! is busy.
 
-use super::ReplicatorShell;
-use dlog_shard::Next;
+use super::{NextTurn, ReplicatorShell};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::Poll;
 use tokio::sync::Notify;
@@ -35,8 +34,12 @@ impl SharedReplicator {
                 let mut replicator = self.lock();
                 (replicator.turn(), replicator.until_tick())
             };
-            if next == Next::Never {
-                return self.woken.notify_one();
+            if next != NextTurn::WithMessage {
+                // The task has no timer for ticks, and must hear of anything that is due sooner.
+                self.woken.notify_one();
+            }
+            if next == NextTurn::Never {
+                return;
             }
             std::thread::sleep(to_tick);
         }
@@ -47,15 +50,16 @@ impl SharedReplicator {
         loop {
             let next = self.lock().turn();
             match next {
-                Next::Never => return,
+                NextTurn::Never => return,
                 // Let the sockets' tasks send the messages of this turn first.
-                Next::Now => tokio::task::yield_now().await,
-                Next::After(wait) => {
-                    // The next turn runs in both cases, after a notification or a timeout.
-                    let _ = tokio::time::timeout(wait, self.woken.notified()).await;
-                    self.gather().await;
+                NextTurn::Now => {
+                    tokio::task::yield_now().await;
+                    continue;
                 }
+                NextTurn::Within(wait) => _ = tokio::time::timeout(wait, self.woken.notified()).await,
+                NextTurn::WithMessage => self.woken.notified().await,
             }
+            self.gather().await;
         }
     }
 
