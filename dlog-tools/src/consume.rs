@@ -260,6 +260,7 @@ pub fn run(args: ConsumeArgs) -> anyhow::Result<Exit> {
         let result = printer.print_all(&mut consumer, decoder.as_mut(), &stop).await;
         // Records are printed before any message.
         out::check(printer.sink.flush())?;
+        printer::warn(&mut consumer);
         decoder.iter().for_each(Decoder::print_summary);
         consumer
             .close(printer.unprinted)

@@ -124,7 +124,7 @@ impl Format {
     ///
     /// # Errors
     /// If `out` can't be written.
-    pub fn write(&self, out: &mut impl Write, record: &RecordView<'_>) -> io::Result<()> {
+    pub fn write(&self, out: &mut Vec<u8>, record: &RecordView<'_>) -> io::Result<()> {
         match self {
             Format::Raw => {
                 out.write_all(record.value.map_or(&[][..], |v| v))?;
@@ -147,7 +147,7 @@ impl Format {
     /// If `out` can't be written.
     pub fn write_without_value(
         &self,
-        out: &mut impl Write,
+        out: &mut Vec<u8>,
         record: &RecordView<'_>,
         value_bytes: Option<usize>,
     ) -> io::Result<()> {
@@ -170,7 +170,7 @@ impl Format {
 }
 
 fn write_piece(
-    out: &mut impl Write,
+    out: &mut Vec<u8>,
     piece: &Piece,
     record: &RecordView<'_>,
     value_bytes: Option<usize>,

@@ -65,13 +65,13 @@ impl<W: Write> Printer<W> {
                     // full.
                     out::check(self.sink.flush())?;
                     consumer.mark_printed();
+                    warn(consumer);
                     tokio::select! {
                         next = consumer.next() => next,
                         ended = &mut interrupted => return ended,
                     }
                 }
             };
-            warn(consumer);
             match (next.transpose()?, decoder.as_deref_mut()) {
                 (None, _) => break,
                 (Some(Step::Flush), _) => out::check(self.sink.flush())?,
@@ -99,6 +99,7 @@ impl<W: Write> Printer<W> {
             }
             if !self.sink.is_dirty() {
                 consumer.mark_printed();
+                warn(consumer);
             }
         }
         Ok(Exit::Done)

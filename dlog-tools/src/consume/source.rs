@@ -119,7 +119,9 @@ impl Stream for Source {
             Source::Plain(all) => {
                 let mut nothing = Poll::Ready(None);
                 for _ in 0..all.len() {
-                    all.rotate_left(1);
+                    if all.len() > 1 {
+                        all.rotate_left(1);
+                    }
                     let (topic, consumer) = &mut all[0];
                     match Pin::new(consumer).poll_next(context) {
                         Poll::Pending => nothing = Poll::Pending,

@@ -167,7 +167,7 @@ impl<R: Read> Lines<R> {
 
     /// All whole lines in the buffer, up to one that is too long.
     fn take_lines(&mut self) -> Option<Chunk> {
-        let last = self.buffer[self.searched..].iter().rposition(|byte| *byte == b'\n');
+        let last = memchr::memrchr(b'\n', &self.buffer[self.searched..]);
         let Some(last) = last.map(|at| self.searched + at) else {
             self.searched = self.buffer.len();
             return None;
@@ -176,7 +176,7 @@ impl<R: Read> Lines<R> {
         self.searched = 0;
         let mut lines = Vec::with_capacity(block.len() / 64 + 1);
         let mut start = 0;
-        for at in block.iter().enumerate().filter_map(|(at, byte)| (*byte == b'\n').then_some(at)) {
+        for at in memchr::memchr_iter(b'\n', &block) {
             if at - start > LINE_BYTES_MAX {
                 self.too_long = true;
                 self.skipped = block[start..].iter().filter(|byte| **byte == b'\n').count() as u64;
