@@ -237,6 +237,6 @@ fn membership_of(restored: &RestoredReplica) -> Result<Membership, LoadError> {
 
 impl From<Part> for Output {
     fn from(part: Part) -> Output {
-        Output::Repair { fault: part.fault, place: part.place, frames: part.frames }
+        Output::Repair { fault: Box::new(part.fault), place: part.place, frames: part.frames }
     }
 }

@@ -108,7 +108,7 @@ fn proposal() -> Input {
         bound: crate::SizeLimit::default(),
         acks: Acks::Quorum,
     };
-    Input::Propose(proposal)
+    Input::ProposeAll(vec![proposal])
 }
 
 /// A record costs an append and an answer for each follower; the next one tells them that it is
@@ -134,6 +134,28 @@ fn followers_learn_the_commit_with_the_next_append_or_a_notice() {
         assert_eq!(hosts.commits() == [leader; 3], told);
     }
     assert_eq!(hosts.hosts[0].commit_notice_due(), None);
+    assert_eq!(hosts.sent.len(), 6, "a notice gets no answer: {:?}", hosts.sent);
+}
+
+/// The answer to a notice would also have stood for an earlier one that was lost.
+#[test]
+fn a_leader_learns_the_end_of_a_follower_whose_answer_was_lost_before_a_notice() {
+    let wait = Duration::from_millis(1);
+    let mut hosts = Hosts::new(&ReplicaOptions { commit_notice_after: wait, ..ReplicaOptions::default() });
+    hosts.step(0, Input::Campaign);
+    hosts.append();
+    hosts.cut = vec![2];
+    hosts.append();
+    let append = hosts.sent.iter().rfind(|message| message.to == replica_id(2)).expect("it was sent").clone();
+    hosts.step(2, Input::Peer(append));
+    hosts.cut.clear();
+    hosts.step(0, Input::SendCommitNotice);
+    let commit = hosts.commits()[0];
+    assert_eq!(hosts.commits(), [commit; 3]);
+    let matched = |hosts: &Hosts| hosts.hosts[0].get(replica_id(0)).expect("here").status().peers[2].matched;
+    assert_eq!(matched(&hosts).next(), commit);
+    (0..ReplicaOptions::default().heartbeat_ticks).for_each(|_| hosts.tick());
+    assert_eq!(matched(&hosts), commit);
 }
 
 #[test]

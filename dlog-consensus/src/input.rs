@@ -20,9 +20,7 @@ use std::sync::Arc;
 pub enum Input {
     /// One tick of the clock passed (50 ms in production).
     Tick,
-    /// Append a producer's batch.
-    Propose(Proposal),
-    /// Append several batches, which share one write and one message per peer.
+    /// Append producers' batches, which share one write and one message per peer.
     ProposeAll(Vec<Proposal>),
     /// Append a command for the log's state machine.
     ProposeCommand {
@@ -176,7 +174,7 @@ pub enum Input {
     /// The answer to [`crate::Output::Repair`].
     Repaired {
         /// The fault that the frames belong to.
-        fault: Fault,
+        fault: Box<Fault>,
         /// The result of the write. After an error, for instance a full disk, the replica tries
         /// again by itself.
         result: Result<Repaired, String>,
@@ -192,11 +190,13 @@ pub enum Input {
     HasReaders,
 }
 
+// See the size of `PeerMessage`.
+const _: () = assert!(size_of::<Input>() <= 128 && size_of::<(ReplicaId, Output)>() <= 128);
+
 impl Input {
     /// Answers every request in this input with `error`. For replicas that accept no requests.
     pub(crate) fn refuse(&self, error: &ErrorDetail, out: &mut Vec<Output>) {
         let requests = match self {
-            Input::Propose(proposal) => vec![proposal.request],
             Input::ProposeAll(proposals) => proposals.iter().map(|proposal| proposal.request).collect(),
             Input::ProposeCommand { request, .. }
             | Input::ProposeCompaction { request, .. }

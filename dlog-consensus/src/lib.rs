@@ -8,7 +8,7 @@
 //! replica itself delays every output that must wait for a sync or a majority. A [`Host`] steps
 //! many replicas on one thread.
 //!
-//! *Append.* A producer's batches come in as [`Input::Propose`]. The leader checks sequence and
+//! *Append.* A producer's batches come in as [`Input::ProposeAll`]. The leader checks sequence and
 //! bounds, gives base offsets, stamps each batch in one copy, and hands them to raft as entries.
 //! The bytes of an entry's frame depend only on the entry and the log before it, so all replicas
 //! hold the same bytes. The frames go out in one [`Output::Write`] and, at the same time, in
@@ -122,7 +122,7 @@ pub use error::{LoadError, Refusal};
 pub use host::{Host, HostOutputs};
 pub use input::{FetchError, Input, Proposal};
 pub use membership::{Membership, MembershipError, Standing, decode_membership, encode_membership};
-pub use message::{MessageKind, NUMBER_MAX, PeerMessage, WireEntry, WireSnapshot};
+pub use message::{MessageContext, MessageKind, NUMBER_MAX, PeerMessage, WireEntry, WireSnapshot};
 pub use options::{RETRIES_END_AFTER, ReplicaOptions};
 pub use output::{Appended, FetchId, Output, ReplicaProgress, Reply, Role, WriteId};
 pub use payload::LogStart;

@@ -174,12 +174,39 @@ pub struct PeerMessage {
     /// from a leader.
     pub reject_hint: LogIndex,
     /// A campaign's name, or a read's number.
-    pub context: Bytes,
+    pub context: MessageContext,
     /// The sender's priority in an election (votes only).
-    pub priority: i64,
+    pub priority: i32,
     /// Only with [`MessageKind::Snapshot`]. It is boxed to keep the struct small, because other
     /// messages are frequent and are moved many times.
     pub snapshot: Option<Box<WireSnapshot>>,
+}
+
+// A message is moved some twenty times on its way. Above 128 bytes, each move is a call of `memcpy`.
+const _: () = assert!(size_of::<PeerMessage>() <= 120);
+
+/// The bytes of [`PeerMessage::context`]. Few messages have any, so they are kept apart.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MessageContext(Option<Box<Bytes>>);
+
+impl From<Bytes> for MessageContext {
+    fn from(bytes: Bytes) -> MessageContext {
+        MessageContext((!bytes.is_empty()).then(|| Box::new(bytes)))
+    }
+}
+
+impl From<MessageContext> for Bytes {
+    fn from(context: MessageContext) -> Bytes {
+        context.0.map(|bytes| *bytes).unwrap_or_default()
+    }
+}
+
+impl std::ops::Deref for MessageContext {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        self.0.as_deref().map_or(&[], |bytes| bytes)
+    }
 }
 
 /// A snapshot on the wire: the point at which the log continues, and the state as of that point.
@@ -333,7 +360,7 @@ impl PeerMessage {
             entries: Vec::new(),
             reject: false,
             reject_hint: LogIndex::ZERO,
-            context: Bytes::new(),
+            context: MessageContext::default(),
             priority: 0,
             snapshot: None,
         }
@@ -378,12 +405,12 @@ impl PeerMessage {
         message.commit_term = self.commit_term.0;
         message.reject = self.reject;
         message.reject_hint = self.reject_hint.0;
-        message.priority = self.priority;
+        message.priority = self.priority.into();
         if matches!(self.kind, MessageKind::ReadIndex | MessageKind::ReadIndexResponse) {
             // The crate indexes entries[0] unchecked.
-            message.set_entries(vec![Entry { data: self.context, ..Entry::default() }].into());
+            message.set_entries(vec![Entry { data: self.context.into(), ..Entry::default() }].into());
         } else {
-            message.context = self.context;
+            message.context = self.context.into();
             let entries: Vec<Entry> = self.entries.into_iter().map(WireEntry::into_raft).collect();
             message.set_entries(entries.into());
         }
@@ -419,8 +446,8 @@ impl PeerMessage {
             entries,
             reject: message.reject,
             reject_hint: LogIndex(message.reject_hint),
-            context,
-            priority: message.priority,
+            context: context.into(),
+            priority: i32::try_from(message.priority).expect("no replica has a priority of its own"),
             snapshot: None,
         })
     }

@@ -100,7 +100,7 @@ pub enum Output {
     /// Write these frames to the place where the disk has lost them, then send
     /// [`crate::Input::Repaired`]. There is one repair at a time.
     Repair {
-        fault: Fault,
+        fault: Box<Fault>,
         /// The place of the first frame.
         place: RepairPlace,
         /// Contiguous frames after `place`. Empty if only the segment's header is missing.
@@ -119,7 +119,7 @@ pub enum Output {
         /// lower index is older.
         membership_index: LogIndex,
         /// The intent's voters and learners.
-        membership: Membership,
+        membership: Box<Membership>,
     },
     /// A peer's message was refused. It had no effect.
     Refused {

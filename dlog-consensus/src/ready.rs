@@ -75,12 +75,6 @@ pub(crate) struct Drained {
     pub(crate) snapshots: Vec<PeerMessage>,
 }
 
-impl Drained {
-    pub(crate) fn is_empty(&self) -> bool {
-        self.committed.is_empty() && self.membership.is_none() && self.reads.is_empty() && self.snapshots.is_empty()
-    }
-}
-
 /// The raft crate's node, with its pending writes and messages.
 ///
 /// Invariants: write ids rise; `outstanding` holds every write with operations that isn't durable,
@@ -394,8 +388,9 @@ impl Driver {
         view.set_written(index);
     }
 
-    /// Takes everything that the crate has ready and turns it into outputs.
-    pub(crate) fn drain(&mut self, now: MonotonicTime, drained: &mut Drained, out: &mut Vec<Output>) {
+    /// Takes everything that the crate has ready and turns it into outputs. Most steps leave `drained` at
+    /// `None`.
+    pub(crate) fn drain(&mut self, now: MonotonicTime, drained: &mut Option<Drained>, out: &mut Vec<Output>) {
         loop {
             while self.raw.has_ready() {
                 let messages = std::mem::take(&mut self.raw.raft.msgs);
@@ -420,7 +415,13 @@ impl Driver {
         self.offered = None;
     }
 
-    fn drain_one(&mut self, now: MonotonicTime, messages: Vec<Message>, drained: &mut Drained, out: &mut Vec<Output>) {
+    fn drain_one(
+        &mut self,
+        now: MonotonicTime,
+        messages: Vec<Message>,
+        drained: &mut Option<Drained>,
+        out: &mut Vec<Output>,
+    ) {
         let mut ready = self.raw.ready();
         let number = ready.number();
         let mut ops = Vec::new();
@@ -434,7 +435,7 @@ impl Driver {
         }
         let committed = ready.take_committed_entries();
         for read in ready.take_read_states() {
-            drained.reads.push((Bytes::from(read.request_ctx), LogIndex(read.index)));
+            drained.get_or_insert_default().reads.push((Bytes::from(read.request_ctx), LogIndex(read.index)));
         }
         // After this call the crate reads the frames from the view, which has them already.
         self.raw.advance_append_async(ready);
@@ -452,12 +453,12 @@ impl Driver {
         self.apply(&committed, drained);
     }
 
-    fn send_drained(&mut self, messages: Vec<Message>, drained: &mut Drained, out: &mut Vec<Output>) {
+    fn send_drained(&mut self, messages: Vec<Message>, drained: &mut Option<Drained>, out: &mut Vec<Output>) {
         for message in messages {
             let Some(message) = PeerMessage::from_raft(self.log, message) else { continue };
             self.windows.note_sent(&message);
             match message.kind {
-                MessageKind::Snapshot => drained.snapshots.push(message),
+                MessageKind::Snapshot => drained.get_or_insert_default().snapshots.push(message),
                 _ => self.send_one(self.is_leader(), message, out),
             }
         }
@@ -480,9 +481,9 @@ impl Driver {
         Some(snapshot)
     }
 
-    fn apply(&mut self, committed: &[Entry], drained: &mut Drained) {
+    fn apply(&mut self, committed: &[Entry], drained: &mut Option<Drained>) {
         let Some(last) = committed.last() else { return };
-        let view = &self.raw.store().view;
+        let (drained, view) = (drained.get_or_insert_default(), &self.raw.store().view);
         let frames = committed.iter().map(|entry| view.frame(LogIndex(entry.index)));
         drained.committed.extend(frames.map(|frame| frame.expect("unapplied frames are pinned").clone()));
         let last = last.index;
@@ -510,6 +511,8 @@ impl Driver {
             storage.view.push(frame.clone());
             frames.push(frame);
         }
+        // Mostly this is the only operation, and it is kept until the flusher has it.
+        ops.reserve_exact(1);
         ops.push(WriteOp::Append(frames));
     }
 

@@ -44,7 +44,7 @@ use crate::options::ReplicaOptions;
 use crate::output::{Output, ReplicaProgress, Role};
 use crate::producers::{ProducerTable, Producers, Retries};
 use crate::proposal::{PendingQueue, Reached};
-use crate::ready::{Drained, Driver};
+use crate::ready::Driver;
 use crate::repair::Repair;
 use crate::replica_loader::ReplicaLoader;
 use crate::snapshot::Snapshot;
@@ -275,7 +275,6 @@ impl Replica {
         }
         match input {
             Input::Tick => self.on_tick(now, out),
-            Input::Propose(proposal) => self.propose_all(now, vec![proposal], out),
             Input::ProposeAll(proposals) => self.propose_all(now, proposals, out),
             Input::ProposeCommand { request, command, term } => {
                 self.propose_command(now, request, (command, term), out)
@@ -346,19 +345,19 @@ impl Replica {
 
     /// Drains the raft crate and handles the result.
     fn settle(&mut self, now: MonotonicTime, out: &mut Vec<Output>) {
-        let mut drained = Drained::default();
+        let mut drained = None;
         self.driver.drain(now, &mut drained, out);
         self.note_role(out);
-        if drained.is_empty() {
-            self.report_table(out);
-            self.apply_commands(out);
-        } else {
+        if let Some(mut drained) = drained {
             let has_new_members = drained.membership.is_some();
             self.apply(now, &mut drained, out);
             if has_new_members {
                 self.time_elections();
             }
-            self.send_snapshots(std::mem::take(&mut drained.snapshots), out);
+            self.send_snapshots(drained.snapshots, out);
+        } else {
+            self.report_table(out);
+            self.apply_commands(out);
         }
         self.ask_for_state(out);
         self.clip();

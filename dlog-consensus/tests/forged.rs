@@ -70,8 +70,8 @@ fn forged(random: &mut Rng, machine: &Replica) -> PeerMessage {
         entries,
         reject: random.bool(),
         reject_hint: LogIndex(near(random, status.last.0)),
-        context: context[random.usize(0..3)].clone(),
-        priority: random.i64(..),
+        context: context[random.usize(0..3)].clone().into(),
+        priority: random.i32(..),
         snapshot: None,
     }
 }
@@ -121,7 +121,7 @@ impl Target {
                 self.requests += 1;
                 let (request, acks) = (RequestId(self.requests), Acks::Quorum);
                 let batch = batch(2);
-                self.step(Input::Propose(Proposal {
+                self.step(Input::ProposeAll(vec![Proposal {
                     request,
                     batch,
                     append_time: None,
@@ -133,7 +133,7 @@ impl Target {
                     transaction: None,
                     bound: dlog_consensus::SizeLimit::default(),
                     acks,
-                }));
+                }]));
             }
             _ => drop(self.step(Input::Tick)),
         }

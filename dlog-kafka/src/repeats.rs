@@ -66,8 +66,12 @@ impl Distinct for MetadataRequest {
 
 impl Distinct for FetchRequest {
     fn distinct(mut self) -> Self {
+        let count = self.topics.iter().map(|topic| topic.partitions.len()).sum();
+        if count < 2 {
+            return self;
+        }
         // Clients name a topic twice to choose the order of its partitions, so topics stay apart.
-        let mut seen = HashSet::new();
+        let mut seen = HashSet::with_capacity(count);
         for topic in &mut self.topics {
             topic.partitions.retain(|part| seen.insert((topic.topic.clone(), topic.topic_id, part.partition)));
         }

@@ -36,7 +36,7 @@ pub use fence::TruncationFence;
 pub use flusher::{Flusher, FlusherOutput, FlusherPort};
 pub use message::{CommitterMessage, FlusherMessage, FlusherReport, ProducerTable, SegmentCommand};
 pub use pacer::Pacer;
-pub use replicator::{MESSAGES_PER_TURN, Replicator, ReplicatorOutput};
+pub use replicator::{MESSAGES_PER_TURN, Replicator, ReplicatorOutput, take_with_room};
 pub use restore::{Loaded, RestoreError, RestoreOptions, StatesFound, restore};
 pub use tail::Tail;
 pub use work::Work;

@@ -374,7 +374,7 @@ impl<C> Replicator<C> {
                     }
                 }
                 Output::Repair { fault, place, frames } => {
-                    let repair = SegmentCommand::Repair { replica, fault, place, frames };
+                    let repair = SegmentCommand::Repair { replica, fault: *fault, place, frames };
                     send(ReplicatorOutput::Disk(CommitterMessage::Segments(repair)));
                 }
                 Output::Compacted(state) => {
@@ -402,12 +402,17 @@ impl<C> Replicator<C> {
         self.ended.drain(..).for_each(|(replica, log)| send(ReplicatorOutput::StateEnded { replica, log }));
         let received = std::mem::take(&mut self.received);
         if !self.writes.is_empty() {
-            let writes = std::mem::take(&mut self.writes);
+            let writes = take_with_room(&mut self.writes);
             send(ReplicatorOutput::Disk(CommitterMessage::Writes { writes, received, since: now }));
         } else if received > 0 {
             send(ReplicatorOutput::Received(received));
         }
     }
+}
+
+/// Takes the items of a turn, and leaves room for as many, since the next turn is mostly alike.
+pub fn take_with_room<T>(items: &mut Vec<T>) -> Vec<T> {
+    std::mem::replace(items, Vec::with_capacity(items.len()))
 }
 
 /// The answer of a replica that was here when the request was made.

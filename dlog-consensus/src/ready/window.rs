@@ -10,17 +10,17 @@ use crate::options::ReplicaOptions;
 use dlog_core::limits::APPENDS_IN_FLIGHT_MAX;
 use dlog_core::{LogIndex, ReplicaId};
 use raft::{Progress, ProgressState};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 /// A leader's windows, for the peers to which it has sent entries.
 pub(super) struct Windows {
     bytes_max: usize,
     append_bytes_max: usize,
-    by_peer: BTreeMap<ReplicaId, Window>,
+    by_peer: Vec<Window>,
 }
 
-#[derive(Default)]
 struct Window {
+    peer: ReplicaId,
     /// The last index and the bytes of each append without an answer.
     appends: VecDeque<(LogIndex, usize)>,
     bytes: usize,
@@ -31,22 +31,26 @@ struct Window {
 impl Windows {
     pub(super) fn new(options: &ReplicaOptions) -> Windows {
         let (bytes_max, append_bytes_max) = (options.in_flight_bytes_max, options.append_bytes_max);
-        Windows { bytes_max, append_bytes_max, by_peer: BTreeMap::new() }
+        Windows { bytes_max, append_bytes_max, by_peer: Vec::new() }
     }
 
     pub(super) fn note_sent(&mut self, message: &PeerMessage) {
         let Some(last) = message.entries.last().filter(|_| message.kind == MessageKind::Append) else { return };
         let bytes = message.entries.iter().map(|entry| entry.payload.len()).sum();
-        let window = self.by_peer.entry(message.to).or_default();
+        if self.of(message.to).is_none() {
+            self.by_peer.push(Window { peer: message.to, appends: VecDeque::new(), bytes: 0, count_max: None });
+        }
+        let window = self.of(message.to).expect("it is there now");
         window.appends.push_back((last.index, bytes));
         window.bytes += bytes;
     }
 
     pub(super) fn clear(&mut self) {
-        // Each step of a follower comes here, and clearing takes time even without entries.
-        if !self.by_peer.is_empty() {
-            self.by_peer.clear();
-        }
+        self.by_peer.clear();
+    }
+
+    fn of(&mut self, peer: ReplicaId) -> Option<&mut Window> {
+        self.by_peer.iter_mut().find(|window| window.peer == peer)
     }
 }
 
@@ -79,7 +83,7 @@ impl Driver {
         }
         let (bytes_max, append_bytes) = (self.windows.bytes_max, self.largest_append());
         let progress = self.raw.raft.mut_prs().get_mut(message.from.0);
-        if let Some((window, progress)) = self.windows.by_peer.get_mut(&message.from).zip(progress) {
+        if let Some((window, progress)) = self.windows.of(message.from).zip(progress) {
             window.fit(progress, message.index, bytes_max, append_bytes);
         }
     }
@@ -88,8 +92,8 @@ impl Driver {
     pub(super) fn fit_windows(&mut self) -> bool {
         let (bytes_max, append_bytes) = (self.windows.bytes_max, self.largest_append());
         let mut has_opened = false;
-        self.windows.by_peer.retain(|peer, window| {
-            let Some(progress) = self.raw.raft.mut_prs().get_mut(peer.0) else { return false };
+        self.windows.by_peer.retain_mut(|window| {
+            let Some(progress) = self.raw.raft.mut_prs().get_mut(window.peer.0) else { return false };
             let (was_full, answered) = (progress.ins.full(), LogIndex(progress.matched));
             window.fit(progress, answered, bytes_max, append_bytes);
             has_opened |= was_full && !progress.ins.full();

@@ -198,7 +198,7 @@ impl Replica {
         match self.changes.asked.take().filter(|asked| asked.intent == version) {
             Some(Asked { confirmed: Some(index), .. }) => {
                 self.changes.said = Some((version, ticks + SAY_ELECTIONS * election));
-                let membership = self.membership.clone();
+                let membership = Box::new(self.membership.clone());
                 out.push(Output::Confirmed { intent: version, membership_index: index, membership });
             }
             Some(asked) if ticks < asked.again => self.changes.asked = Some(asked),

@@ -9,7 +9,7 @@
 use super::Replica;
 use crate::options::PENDING_READS_MAX;
 use crate::output::{Output, Reply};
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{BufMut, BytesMut};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::{LogIndex, Offset, ReplicaId, RequestId};
@@ -108,20 +108,20 @@ impl Reads {
     }
 
     /// The pending read that an attempt of this replica belongs to.
-    fn number(&self, context: &Bytes) -> Option<u64> {
+    fn number(&self, context: &[u8]) -> Option<u64> {
         let word = |at: usize| context.get(at..at + 8)?.try_into().ok().map(u64::from_be_bytes);
         let ours = context.len() == CONTEXT_BYTES && word(0)? == self.replica.0 && word(8)? == self.start;
         let attempt = word(16)?;
         ours.then(|| self.attempts.get(&attempt).copied()).flatten()
     }
 
-    pub(crate) fn is_pending(&self, context: &Bytes) -> bool {
+    pub(crate) fn is_pending(&self, context: &[u8]) -> bool {
         self.number(context).is_some()
     }
 
     /// Notes that a majority has confirmed the leader. `index` was its commit index after the read
     /// began.
-    pub(crate) fn confirm(&mut self, context: &Bytes, index: LogIndex) {
+    pub(crate) fn confirm(&mut self, context: &[u8], index: LogIndex) {
         let Some(number) = self.number(context) else { return };
         if let Some(read) = self.pending.get_mut(&number) {
             read.index = Some(index);

@@ -42,10 +42,10 @@ pub fn write(message: PeerMessage, bundle: &mut Fields) {
         fields.number(11, message.reject.into());
         fields.number(12, message.reject_hint.0);
         if !message.context.is_empty() {
-            fields.bytes(13, message.context);
+            fields.bytes(13, message.context.into());
         }
         // An `sint64` has its sign in the lowest bit.
-        fields.number(14, ((message.priority << 1) ^ (message.priority >> 63)) as u64);
+        fields.number(14, u64::from(((message.priority << 1) ^ (message.priority >> 31)) as u32));
         if let Some(snapshot) = message.snapshot {
             let WireSnapshot { index, term, membership, data } = *snapshot;
             let snapshot = v1::RaftSnapshot { index: index.0, term: term.0, membership, data };
@@ -106,8 +106,10 @@ fn read(mut rest: &[u8], bundle: &Bytes, message: &mut PeerMessage) -> Result<()
             (10, Value::Bytes(fields)) => message.entries.push(read_entry(fields, bundle)?),
             (11, Value::Number(reject)) => message.reject = reject != 0,
             (12, Value::Number(index)) => message.reject_hint = LogIndex(index),
-            (13, Value::Bytes(context)) => message.context = Bytes::copy_from_slice(context),
-            (14, Value::Number(signed)) => message.priority = (signed >> 1) as i64 ^ -((signed & 1) as i64),
+            (13, Value::Bytes(context)) => message.context = Bytes::copy_from_slice(context).into(),
+            (14, Value::Number(signed)) => {
+                message.priority = i32::try_from(signed >> 1).map_err(|_| Malformed)? ^ -((signed & 1) as i32);
+            }
             (15, Value::Bytes(fields)) => message.snapshot = Some(read_snapshot(fields)?),
             (0..=15, _) => return Err(Malformed.into()),
             _ => {}

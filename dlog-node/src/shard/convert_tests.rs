@@ -35,8 +35,8 @@ fn generated(message: &PeerMessage) -> v1::RaftMessage {
         entries: message.entries.iter().map(entry).collect(),
         reject: message.reject,
         reject_hint: message.reject_hint.0,
-        context: message.context.clone(),
-        priority: message.priority,
+        context: message.context.clone().into(),
+        priority: message.priority.into(),
         snapshot: message.snapshot.as_deref().map(snapshot).map(Box::new),
     }
 }
@@ -95,9 +95,9 @@ prop_compose! {
             commit: LogIndex(numbers[6]),
             commit_term: Term(numbers[7]),
             reject_hint: LogIndex(numbers[8]),
-            priority: if is_negative { !numbers[11] } else { numbers[11] } as i64,
+            priority: if is_negative { !numbers[11] } else { numbers[11] } as i32,
             entries,
-            context,
+            context: context.into(),
             reject,
             snapshot,
             ..PeerMessage::blank(kind, parties, Term(numbers[3]), LogIndex(numbers[4]))

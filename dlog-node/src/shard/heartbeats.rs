@@ -195,7 +195,7 @@ mod tests {
             PeerMessage { kind: MessageKind::AppendResponse, ..plain.clone() },
             PeerMessage { reject: true, ..plain.clone() },
             PeerMessage { reject_hint: LogIndex(1), ..plain.clone() },
-            PeerMessage { context: Bytes::from_static(b"read"), ..plain.clone() },
+            PeerMessage { context: Bytes::from_static(b"read").into(), ..plain.clone() },
             PeerMessage { index: LogIndex(1), ..plain.clone() },
             PeerMessage { log_term: Term(1), ..plain.clone() },
             PeerMessage { commit_term: Term(1), ..plain.clone() },

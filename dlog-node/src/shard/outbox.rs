@@ -6,7 +6,7 @@ use super::heartbeats::Heartbeat;
 use crate::shard::inbox::{Inbox, ShardMessage};
 use dlog_consensus::{MessageKind, PeerMessage};
 use dlog_core::{LogId, NodeId, ShardId, limits};
-use dlog_shard::FairQueue;
+use dlog_shard::{FairQueue, take_with_room};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, RwLock};
@@ -87,7 +87,7 @@ impl Turn {
         if !self.heartbeats.is_empty() {
             self.items.insert(0, OutboxItem::Heartbeats(std::mem::take(&mut self.heartbeats)));
         }
-        std::mem::take(&mut self.items)
+        take_with_room(&mut self.items)
     }
 }
 

@@ -155,13 +155,5 @@ pub fn take_field<'a>(rest: &mut &'a [u8]) -> Result<(u64, Value<'a>), Malformed
 
 #[inline]
 fn take_varint(rest: &mut &[u8]) -> Result<u64, Malformed> {
-    let mut value = 0;
-    for place in 0..10 {
-        let byte = *rest.split_off_first().ok_or(Malformed)?;
-        value |= u64::from(byte & 0x7f) << (7 * place);
-        if byte < 0x80 {
-            return Ok(value);
-        }
-    }
-    Err(Malformed)
+    prost::encoding::decode_varint(rest).map_err(|_| Malformed)
 }

@@ -136,7 +136,7 @@ impl Port {
             Output::Confirmed { intent, membership_index, membership } => {
                 if let Some(&log) = self.logs.get(&replica) {
                     // If the channel is full, the replica confirms again later.
-                    let messages = Confirmation { log, intent, membership_index, membership };
+                    let messages = Confirmation { log, intent, membership_index, membership: *membership };
                     let _ = self.channels.confirmations.try_send(messages);
                 }
             }

@@ -52,7 +52,7 @@ impl ReplicatorShell {
                     tracing::info!(partition = self.port.name(replica), %first, last = %fault.last, "repaired damaged frames");
                     self.port.channels.metrics.faults_repaired.add(1);
                 }
-                self.step(replica, Input::Repaired { fault, result });
+                self.step(replica, Input::Repaired { fault: Box::new(fault), result });
             }
             RepairMessage::Loaded { replica, loaded } => self.adopt_loaded(replica, loaded),
         }

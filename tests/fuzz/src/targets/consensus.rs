@@ -200,8 +200,8 @@ fn message_of(list: &[u8]) -> Option<PeerMessage> {
         reject_hint: LogIndex(head.number::<8>()),
         entries: entries.iter().map(entry).collect::<Option<_>>()?,
         reject: flags & 1 != 0,
-        context: Bytes::copy_from_slice(context),
-        priority: i64::from(flags & 2),
+        context: Bytes::copy_from_slice(context).into(),
+        priority: i32::from(flags & 2),
         snapshot: (flags & 4 != 0).then(|| {
             Box::new(WireSnapshot {
                 index: LogIndex(head.number::<8>()),

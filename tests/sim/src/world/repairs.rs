@@ -119,7 +119,7 @@ impl World {
         replica: ReplicaId,
         (fault, result): (Fault, Result<Repaired, String>),
     ) {
-        process.shard.replicator.step(now, replica, Input::Repaired { fault, result });
+        process.shard.replicator.step(now, replica, Input::Repaired { fault: Box::new(fault), result });
         let is_whole = process.shard.replicator.host().get(replica).is_some_and(|machine| machine.faults().is_empty());
         if is_whole && process.faulty.remove(&replica) {
             self.counts.repaired += 1;

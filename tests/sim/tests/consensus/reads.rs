@@ -66,7 +66,7 @@ fn lost_questions_and_answers_are_asked_again_under_another_context() {
                 cluster.disk(id);
             }
             let it = |message: &PeerMessage| message.kind == lost;
-            contexts.extend(cluster.network.iter().filter(|m| it(m)).map(|message| message.context.clone()));
+            contexts.extend(cluster.network.iter().filter(|m| it(m)).map(|message| message.context.to_vec()));
             cluster.network.retain(|message| !it(message));
             cluster.deliver();
             if contexts.len() >= 2 {

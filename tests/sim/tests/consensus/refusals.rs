@@ -51,7 +51,7 @@ fn message() -> impl Strategy<Value = PeerMessage> {
         any::<bool>(),
         context,
         contiguous,
-        prop_oneof![4 => Just(0i64), 1 => any::<i64>()],
+        prop_oneof![4 => Just(0), 1 => any::<i32>()],
     )
         .prop_map(
             |(
@@ -83,7 +83,7 @@ fn message() -> impl Strategy<Value = PeerMessage> {
                     entries: if kind == MessageKind::Append || !contiguous { entries } else { Vec::new() },
                     reject,
                     reject_hint: LogIndex(hint),
-                    context,
+                    context: context.into(),
                     priority,
                     snapshot: (kind == MessageKind::Snapshot)
                         .then(|| Box::new(forged_snapshot([term, log_term, index, commit, hint]))),
