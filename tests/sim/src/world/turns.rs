@@ -310,7 +310,11 @@ impl World {
         let received = writes.iter().map(|(_, write)| frame_bytes(write)).sum();
         process.disk.owed += received;
         if self.options.broken == Broken::VotesForgotten {
-            writes.iter_mut().for_each(|(_, write)| write.ops.retain(|op| !matches!(op, WriteOp::HardState { .. })));
+            // A write without any operation would never be reported as durable.
+            let ops = writes.iter_mut().flat_map(|(_, write)| &mut write.ops);
+            for op in ops.filter(|op| matches!(op, WriteOp::HardState { .. })) {
+                *op = WriteOp::LogStart(Offset::ZERO);
+            }
         }
         if self.options.broken == Broken::SyncLater {
             let last: BTreeMap<ReplicaId, WriteId> = writes.iter().map(|(id, write)| (write.replica, *id)).collect();
