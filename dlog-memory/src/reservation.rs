@@ -3,6 +3,9 @@
 use super::pool::{Held, Pool, Wanted};
 use bytes::Bytes;
 use dlog_core::limits::KIB;
+use std::future::poll_fn;
+use std::pin::pin;
+use std::task::Poll;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -169,6 +172,11 @@ impl Reservation {
         patience: Duration,
         io: impl Future<Output = T>,
     ) -> Result<T, TooSlow> {
+        let mut io = pin!(io);
+        // Mostly there is no wait, which needs no clock and no timers.
+        if let Poll::Ready(done) = poll_fn(|context| Poll::Ready(io.as_mut().poll(context))).await {
+            return Ok(done);
+        }
         let begun = Instant::now();
         let done = tokio::select! {
             biased;

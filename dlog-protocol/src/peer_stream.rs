@@ -14,9 +14,10 @@ use dlog_core::limits::GRPC_MESSAGE_BYTES_MAX;
 use fields::{Fields, SHARED_BYTES_MIN};
 use prost::Message;
 use std::io::{self, IoSlice};
+use std::pin::Pin;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::time::timeout;
+use tokio::time::{Instant, Sleep, sleep, timeout};
 
 /// The first bytes of such a connection. Their number is the same as that of HTTP/2's preface, so
 /// that a listener can distinguish the two with one read.
@@ -158,13 +159,16 @@ pub struct MessageReader<R> {
     /// Whether `buffer` was made for one long message.
     is_for_one: bool,
     silence_max: Duration,
+    /// One timer serves all reads, since postponing it costs far less than setting a new one.
+    silence: Pin<Box<Sleep>>,
     count: u64,
 }
 
 impl<R: AsyncRead + Unpin> MessageReader<R> {
     /// Use it after the preface of the connection.
     pub fn new(stream: R) -> MessageReader<R> {
-        MessageReader { stream, buffer: BytesMut::new(), is_for_one: false, silence_max: SILENCE_MAX, count: 0 }
+        let (silence_max, silence) = (SILENCE_MAX, Box::pin(sleep(SILENCE_MAX)));
+        MessageReader { stream, buffer: BytesMut::new(), is_for_one: false, silence_max, silence, count: 0 }
     }
 
     /// The bytes that have arrived since the last call.
@@ -232,10 +236,15 @@ impl<R: AsyncRead + Unpin> MessageReader<R> {
 
     /// Returns `false` if the connection has ended between two messages.
     async fn read(&mut self) -> io::Result<bool> {
-        let read = timeout(self.silence_max, self.stream.read_buf(&mut self.buffer)).await.map_err(|_| {
-            let text = format!("the other side has said nothing for {:?}", self.silence_max);
-            io::Error::new(io::ErrorKind::TimedOut, text)
-        })??;
+        self.silence.as_mut().reset(Instant::now() + self.silence_max);
+        let read = tokio::select! {
+            biased;
+            read = self.stream.read_buf(&mut self.buffer) => read?,
+            () = &mut self.silence => {
+                let text = format!("the other side has said nothing for {:?}", self.silence_max);
+                return Err(io::Error::new(io::ErrorKind::TimedOut, text));
+            }
+        };
         self.count += read as u64;
         if read == 0 && !self.buffer.is_empty() {
             return Err(io::ErrorKind::UnexpectedEof.into());

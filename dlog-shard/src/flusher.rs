@@ -240,7 +240,7 @@ impl<D: Disk> Flusher<D> {
             }
             SegmentCommand::Repair { replica, fault, place, frames } => {
                 let result = self.repair(replica, &fault, place, &frames)?;
-                port.send(FlusherOutput::Repaired { replica, fault, result });
+                port.send(FlusherOutput::Repaired { replica, fault: *fault, result });
             }
         }
         Ok(())

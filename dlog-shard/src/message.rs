@@ -58,7 +58,7 @@ pub enum SegmentCommand {
     Repair {
         replica: ReplicaId,
         /// The damaged range.
-        fault: Fault,
+        fault: Box<Fault>,
         /// The position of the first frame.
         place: RepairPlace,
         frames: Vec<Frame>,

@@ -374,7 +374,7 @@ impl<C> Replicator<C> {
                     }
                 }
                 Output::Repair { fault, place, frames } => {
-                    let repair = SegmentCommand::Repair { replica, fault: *fault, place, frames };
+                    let repair = SegmentCommand::Repair { replica, fault, place, frames };
                     send(ReplicatorOutput::Disk(CommitterMessage::Segments(repair)));
                 }
                 Output::Compacted(state) => {

@@ -275,7 +275,7 @@ mod tests {
             }],
             reject: false,
             reject_hint: LogIndex(0),
-            context: Bytes::new(),
+            context: Default::default(),
             priority: 0,
             snapshot: None,
         }

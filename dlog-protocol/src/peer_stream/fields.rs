@@ -137,7 +137,7 @@ pub struct Malformed;
 ///
 /// # Errors
 /// If `rest` doesn't begin with a whole field.
-#[inline]
+#[inline(always)]
 pub fn take_field<'a>(rest: &mut &'a [u8]) -> Result<(u64, Value<'a>), Malformed> {
     let key = take_varint(rest)?;
     let value = match key as u8 & 7 {

@@ -4,6 +4,7 @@
 use crate::disk::bounded_disk::BoundedDisk;
 use crate::disk::{Disk, DiskFile};
 use dlog_core::{Inodes, TimestampMs};
+use smallvec::SmallVec;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, IoSlice};
 use std::os::unix::fs::FileExt;
@@ -249,7 +250,7 @@ impl DiskFile for OsFile {
     fn write_at(&self, parts: &[&[u8]], position: u64) -> io::Result<()> {
         let mut position = position;
         for chunk in parts.chunks(PARTS_PER_CALL_MAX) {
-            let mut slices: Vec<IoSlice<'_>> = chunk.iter().map(|part| IoSlice::new(part)).collect();
+            let mut slices: SmallVec<[IoSlice<'_>; 8]> = chunk.iter().map(|part| IoSlice::new(part)).collect();
             let mut rest = slices.as_mut_slice();
             IoSlice::advance_slices(&mut rest, 0);
             while !rest.is_empty() {

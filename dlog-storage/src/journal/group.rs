@@ -6,6 +6,7 @@ use bytes::Bytes;
 use dlog_core::frame::FrameHeader;
 use dlog_core::write::{DirectFrame, ReplicaWrite, WriteOp};
 use dlog_core::{ClusterId, Frame, FrameKind, LogId, LogIndex, ReplicaId, ShardId};
+use smallvec::SmallVec;
 
 /// Bytes of the smallest record batch: its header. Its CRC is at byte 17 and covers everything from
 /// byte 21 on.
@@ -85,9 +86,9 @@ impl GroupBuilder {
     }
 
     /// The parts of the group in the order of the file. Payloads aren't copied.
-    pub fn parts<'a>(&'a self, writes: &'a [ReplicaWrite]) -> Vec<&'a [u8]> {
+    pub fn parts<'a>(&'a self, writes: &'a [ReplicaWrite]) -> SmallVec<[&'a [u8]; 8]> {
         let (header, table) = self.head.split_at(GROUP_HEADER_BYTES);
-        let mut parts: Vec<&[u8]> = Vec::with_capacity(writes.len() + 4);
+        let mut parts = SmallVec::<[&[u8]; 8]>::with_capacity(writes.len() + 4);
         parts.push(&self.head);
         parts.extend(frames(writes).map(|frame| &frame.payload[..]).filter(|payload| !payload.is_empty()));
         let used = 2 * self.head.len() as u64 + self.payload_bytes;

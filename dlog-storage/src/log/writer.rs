@@ -26,6 +26,7 @@ use dlog_core::mutants::{self, Mutant};
 use dlog_core::tier::TierState;
 use dlog_core::write::{DirectFrame, LogPoint, TermStart};
 use dlog_core::{Frame, LogIndex, Offset, TimestampMs};
+use smallvec::SmallVec;
 use std::sync::Arc;
 use times::TIME_UNKNOWN;
 
@@ -227,8 +228,9 @@ impl<D: Disk> Log<D> {
             count += 1;
             end += bytes;
         }
-        let headers: Vec<[u8; FRAME_HEADER_BYTES]> = frames[..count].iter().map(Frame::encode_header).collect();
-        let parts: Vec<&[u8]> =
+        let headers: SmallVec<[[u8; FRAME_HEADER_BYTES]; 4]> =
+            frames[..count].iter().map(Frame::encode_header).collect();
+        let parts: SmallVec<[&[u8]; 8]> =
             headers.iter().zip(frames).flat_map(|(header, frame)| [&header[..], &frame.payload[..]]).collect();
         (live.unsynced, live.shared) = (true, false);
         if !mutants::is(Mutant::EqualBytesSkipped)

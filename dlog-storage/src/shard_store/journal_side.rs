@@ -14,6 +14,7 @@ use crate::recovery::{ShardPaths, Slots};
 use dlog_core::limits::{CHECKPOINT_LOGS_PER_FILE, CHECKPOINT_SPARE_FILES, JOURNAL_GROUP_BYTES_TARGET};
 use dlog_core::write::{ReplicaState, ReplicaWrite, WriteOp};
 use dlog_core::{Frame, FrameKind, GroupNumber, LogId, LogIndex, ReplicaId};
+use smallvec::SmallVec;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A group of durable writes, for [`SegmentSide::follow`](super::SegmentSide::follow).
@@ -84,7 +85,7 @@ impl JournalNeed {
 }
 
 /// The replicas' states after a group, and the commit index of each write.
-type Staged = (Vec<ReplicaMeta>, Vec<LogIndex>);
+type Staged = (Vec<ReplicaMeta>, SmallVec<[LogIndex; 8]>);
 
 /// The journal, and the state with which the next write is checked.
 ///
@@ -210,9 +211,11 @@ impl<D: Disk> JournalSide<D> {
     /// Checks these writes. Returns the replicas as they will be afterwards, and the commit index
     /// for each write's record.
     fn staged(&self, writes: &[ReplicaWrite]) -> Result<Staged, StorageError> {
-        let mut by_replica = Vec::from_iter(writes.iter().enumerate().map(|(at, write)| (write.replica, at)));
+        let mut by_replica: SmallVec<[_; 8]> =
+            writes.iter().enumerate().map(|(at, write)| (write.replica, at)).collect();
         by_replica.sort_unstable();
-        let (mut metas, mut commits) = (Vec::with_capacity(writes.len()), vec![LogIndex::ZERO; writes.len()]);
+        let (mut metas, mut commits) =
+            (Vec::with_capacity(writes.len()), SmallVec::from_elem(LogIndex::ZERO, writes.len()));
         for of_replica in by_replica.chunk_by(|one, other| one.0 == other.0) {
             let (replica, first) = of_replica[0];
             metas.push(self.meta_before(&writes[first])?);

@@ -187,7 +187,8 @@ impl<D: Disk> SegmentSide<D> {
                 (WriteOp::Append(frames), Some(placement)) => Task::Adopt(placement, frames),
                 (op, _) => Task::Write(op),
             };
-            queue(self.pending.entry(replica).or_default(), task);
+            // Appends are combined, so most logs have one task.
+            queue(self.pending.entry(replica).or_insert_with(|| VecDeque::with_capacity(1)), task);
         }
         Ok(())
     }
