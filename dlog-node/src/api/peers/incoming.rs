@@ -278,3 +278,28 @@ fn check_parties(own: NodeId, peer: NodeId, message: &PeerMessage) -> Result<(),
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures_util::FutureExt;
+
+    fn stream_of(lengths: &[usize]) -> MessageReader<ReadHalf> {
+        let framed = |length: &usize| [(*length as u32).to_be_bytes().to_vec(), vec![0; *length]].concat();
+        MessageReader::new(Box::new(std::io::Cursor::new(Vec::from_iter(lengths.iter().flat_map(framed)))))
+    }
+
+    #[tokio::test]
+    async fn a_long_bundle_waits_for_memory_and_a_short_one_needs_none() {
+        let (pool, long) = (Pool::new(0), 100_000);
+        let (mut first, mut second) = (stream_of(&[long]), stream_of(&[READ_AHEAD_BYTES, long]));
+        let held = next_bundle(&mut first, Some(&pool)).await.expect("one may exceed the limit");
+        assert_eq!((held.0.len(), pool.used()), (long, long));
+        assert!(next_bundle(&mut second, Some(&pool)).await.is_some_and(|(_, memory)| memory.is_none()));
+        let mut waiting = std::pin::pin!(next_bundle(&mut second, Some(&pool)));
+        assert!(waiting.as_mut().now_or_never().is_none());
+        drop(held);
+        assert_eq!(waiting.await.map(|(bundle, _)| bundle.len()), Some(long));
+        assert_eq!(pool.used(), 0);
+    }
+}
