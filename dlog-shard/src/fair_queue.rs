@@ -69,7 +69,8 @@ impl<T> FairQueue<T> {
         self.logs.get(log)?.front().map(|(_, item)| item)
     }
 
-    /// Takes a log's next item before its turn, unless all can leave together. Its later items don't move up.
+    /// Takes a log's next item before its turn, unless all can leave together. Its later items don't
+    /// move up.
     pub fn pop_of(&mut self, log: LogId) -> Option<T> {
         let items = self.logs.get_mut(&log)?;
         let (time, item) = items.pop_front()?;
