@@ -152,6 +152,7 @@ impl RaftStorage {
 
     /// Forgets every fetch. Later answers to them are ignored.
     pub(crate) fn drop_fetches(&mut self) {
+        // Each step of a follower comes here, and clearing a map takes time even without entries.
         if !self.fetches.get_mut().is_empty() {
             self.fetches.get_mut().clear();
         }

@@ -21,7 +21,8 @@ impl Replica {
                 _ => {
                     if let Err(reason) = self.apply_frame(frame) {
                         self.halt(format!("frame {} can't be applied: {reason}", frame.index), out);
-                        return drained.snapshots.clear();
+                        drained.snapshots.clear();
+                        return;
                     }
                 }
             }

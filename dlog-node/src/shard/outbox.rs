@@ -7,7 +7,7 @@ use crate::shard::inbox::{Inbox, ShardMessage};
 use dlog_consensus::{MessageKind, PeerMessage};
 use dlog_core::{LogId, NodeId, ShardId, limits};
 use dlog_shard::{FairQueue, take_with_room};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, RwLock};
 use tokio::sync::mpsc;
@@ -56,10 +56,7 @@ impl OutboxItem {
 
 /// The messages of one replicator turn, by stream. It is used again for the next turn.
 #[derive(Default)]
-pub struct TurnMessages {
-    by_stream: BTreeMap<(NodeId, Priority), Turn>,
-    has_any: bool,
-}
+pub struct TurnMessages(BTreeMap<(NodeId, Priority), Turn>);
 
 #[derive(Default)]
 struct Turn {
@@ -69,8 +66,7 @@ struct Turn {
 
 impl TurnMessages {
     pub fn push(&mut self, message: PeerMessage) {
-        self.has_any = true;
-        let turn = self.by_stream.entry((message.to.node(), Priority::of(&message))).or_default();
+        let turn = self.0.entry((message.to.node(), Priority::of(&message))).or_default();
         match Heartbeat::of(&message) {
             Some(heartbeat) => turn.heartbeats.push(heartbeat),
             None => turn.items.push(OutboxItem::Message(message)),
@@ -200,12 +196,12 @@ impl Outboxes {
     /// Queues the messages of one turn. If a peer's queue is full, its messages are dropped, and
     /// their senders are informed. Messages to this node or to an unknown one are dropped silently.
     pub fn send(&self, messages: &mut TurnMessages, shard: ShardId, inbox: &Inbox) {
-        if !std::mem::take(&mut messages.has_any) {
+        if messages.0.values().all(Turn::is_empty) {
             return;
         }
         let map = self.by_peer.read().expect("no holder panics");
-        let mut lost = Vec::new();
-        for (stream, turn) in messages.by_stream.iter_mut().filter(|(_, turn)| !turn.is_empty()) {
+        let mut lost = BTreeSet::new();
+        for (stream, turn) in messages.0.iter_mut().filter(|(_, turn)| !turn.is_empty()) {
             let mut turn = turn.take_items();
             let Some(outboxes) = map.get(stream) else { continue };
             let outbox = of_shard(outboxes, shard);
@@ -217,7 +213,7 @@ impl Outboxes {
                 if fits {
                     bytes += weight;
                 } else if let OutboxItem::Message(message) = item {
-                    lost.push((message.from, message.to));
+                    lost.insert((message.from, message.to));
                 }
                 fits
             });
@@ -227,8 +223,6 @@ impl Outboxes {
                 outbox.queued.fetch_sub(bytes, Ordering::Relaxed);
             }
         }
-        lost.sort_unstable();
-        lost.dedup();
         // The other logs have lost nothing, and would send all that they have in flight again.
         for (replica, peer) in lost {
             inbox.send(ShardMessage::Dropped { replica, peer });
