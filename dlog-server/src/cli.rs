@@ -25,7 +25,7 @@ use dlog_format::cli::{args, sql};
 use dlog_format::show::problem;
 use dlog_format::{exit, out};
 use dlog_tools::{
-    audit, bench, cert, cluster, console, consume, group, id, key, kv, login, mirror, node, offsets, partition,
+    apply, audit, bench, cert, cluster, console, consume, group, id, key, kv, login, mirror, node, offsets, partition,
     placement, produce, queue, schema, token, topic, transaction, user,
 };
 use std::ffi::OsString;
@@ -52,6 +52,8 @@ enum Command {
     /// Create, list, describe, alter, trim, compact and delete topics
     #[command(subcommand)]
     Topic(topic::TopicCommand),
+    /// Create and change the topics, queues and users that a file declares
+    Apply(apply::ApplyArgs),
     /// Write records to a topic, one record per input line
     Produce(Box<produce::ProduceArgs>),
     /// Read records from a topic and print them
@@ -164,6 +166,7 @@ pub fn run(cli: Cli) -> ExitCode {
         Command::Serve(args) => serve::run(*args),
         Command::Console(args) => console::run(args),
         Command::Topic(command) => topic::run(command),
+        Command::Apply(args) => apply::run(&args),
         Command::Produce(args) => produce::run(*args),
         Command::Consume(args) => consume::run(args),
         Command::Sql(args) => sql::run(&args),

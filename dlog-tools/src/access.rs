@@ -33,17 +33,23 @@ impl ChangeArgs {
             return Ok(Exit::Done);
         }
         out::note(format!("done: {}", done.what));
-        if done.nodes_behind.is_empty() {
-            return Ok(Exit::Done);
-        }
-        let message = format!(
-            "these nodes haven't confirmed the change, and may not enforce it until they can reach the \
-             others: {}\n\
-             next: run `dlog cluster health` to see what is wrong with them; to be safe, stop them",
-            done.nodes_behind.join(", ")
-        );
-        Err(ExitError { exit: Exit::OutcomeUnknown, message }.into())
+        check_confirmed(&done.nodes_behind)?;
+        Ok(Exit::Done)
     }
+}
+
+/// Fails with exit code 3 if some nodes haven't confirmed a revocation.
+pub(super) fn check_confirmed(nodes_behind: &[String]) -> anyhow::Result<()> {
+    if nodes_behind.is_empty() {
+        return Ok(());
+    }
+    let message = format!(
+        "these nodes haven't confirmed the change, and may not enforce it until they can reach the \
+         others: {}\n\
+         next: run `dlog cluster health` to see what is wrong with them; to be safe, stop them",
+        nodes_behind.join(", ")
+    );
+    Err(ExitError { exit: Exit::OutcomeUnknown, message }.into())
 }
 
 /// Reads all users, tokens and grants.

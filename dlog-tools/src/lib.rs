@@ -2,6 +2,7 @@
 //! [`dlog_format::cli`] has the flags that many of them share.
 
 pub mod access;
+pub mod apply;
 pub mod audit;
 pub mod backup;
 pub mod bench;

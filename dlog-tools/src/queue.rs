@@ -139,15 +139,15 @@ pub struct DescribeArgs {
     output: Output,
 }
 
-fn name(text: &str) -> Result<String, String> {
+pub(super) fn name(text: &str) -> Result<String, String> {
     if (1..=1024).contains(&text.len()) { Ok(text.to_owned()) } else { Err("a name has 1 to 1024 bytes".to_owned()) }
 }
 
-fn from(text: &str) -> Result<From, String> {
+pub(super) fn from(text: &str) -> Result<From, String> {
     dlog_format::records::range::beginning(text, units::now_ms())
 }
 
-fn isolation(text: &str) -> Result<Isolation, String> {
+pub(super) fn isolation(text: &str) -> Result<Isolation, String> {
     match text {
         "committed" => Ok(Isolation::Committed),
         "uncommitted" => Ok(Isolation::Uncommitted),
@@ -233,16 +233,7 @@ fn change(args: &ChangeArgs, mode: v1::QueueMode) -> anyhow::Result<Exit> {
         if matches!(args.from, Some(From::At(time)) if time > units::now_ms()) {
             out::note("warning: --from is in the future, so the queue begins at the end, and each new record is a job");
         }
-        for topic in &topics {
-            if admin
-                .describe_topic(topic)
-                .await
-                .is_ok_and(|it| dlog_format::jobs::compacts(&it.config.into_iter().collect()))
-            {
-                out::note(queue_losses::of_replaced_jobs(queue, topic));
-            }
-        }
-        note_retention(&admin, args.dead_letter.as_deref().unwrap_or_default()).await;
+        warn_of_topics(&admin, queue, &topics, args.dead_letter.as_deref()).await;
         // Until the upgrade is finished, only a topic keeps dead jobs.
         if args.dead_letter.as_deref().map_or(mode == v1::QueueMode::Create, str::is_empty)
             && !admin.list_jobs(queue, v1::JobState::Dying).await.is_ok_and(|listed| listed.keeps_dead)
@@ -255,6 +246,16 @@ fn change(args: &ChangeArgs, mode: v1::QueueMode) -> anyhow::Result<Exit> {
         }
         Ok(Exit::Done)
     })
+}
+
+/// Warns of the settings by which a queue's topics lose its jobs or dead letters.
+pub(super) async fn warn_of_topics(admin: &Admin, queue: &str, topics: &[&str], dead_letter: Option<&str>) {
+    for topic in topics {
+        if admin.describe_topic(topic).await.is_ok_and(|it| dlog_format::jobs::compacts(&it.config)) {
+            out::note(queue_losses::of_replaced_jobs(queue, topic));
+        }
+    }
+    note_retention(admin, dead_letter.unwrap_or_default()).await;
 }
 
 /// A dead-letter topic may have inherited a retention that nobody has chosen for it.

@@ -1,6 +1,6 @@
 //! `dlog topic`: creates, shows, alters and deletes topics.
 
-mod alter;
+pub(super) mod alter;
 mod compact;
 mod finished;
 mod replicas;

@@ -1,6 +1,6 @@
 //! `dlog user`: manages users, their permissions and their quotas.
 
-mod password;
+pub(super) mod password;
 pub mod show;
 
 use super::access::{self, CHECK_COMMAND, ChangeArgs};
@@ -39,32 +39,32 @@ pub enum UserCommand {
 
 /// Permissions. A pattern is a name, or a prefix followed by `*`.
 #[derive(clap::Args, Debug)]
-struct Permissions {
+pub(super) struct Permissions {
     /// Permission to read these topics: a name, or a prefix like 'orders*'; can be repeated
     #[arg(long, value_name = "PATTERN", value_delimiter = ',')]
-    read: Vec<String>,
+    pub read: Vec<String>,
     /// Permission to write to these topics; can be repeated
     #[arg(long, value_name = "PATTERN", value_delimiter = ',')]
-    write: Vec<String>,
+    pub write: Vec<String>,
     /// Permission to read, write, create, alter and delete these topics; can be repeated
     #[arg(long, value_name = "PATTERN", value_delimiter = ',')]
-    admin: Vec<String>,
+    pub admin: Vec<String>,
     /// Permission to use these consumer groups, in addition to USER and USER.*; can be repeated
     #[arg(long, value_name = "PATTERN")]
-    group: Vec<String>,
+    pub group: Vec<String>,
     /// Permission to use, alter and delete these groups and queues; can be repeated
     #[arg(long, value_name = "PATTERN")]
-    group_admin: Vec<String>,
+    pub group_admin: Vec<String>,
     /// Permission to use these transactional ids, in addition to USER and USER.*; can be repeated
     #[arg(long, value_name = "PATTERN")]
-    transactional_id: Vec<String>,
+    pub transactional_id: Vec<String>,
     /// Cluster-wide role
     #[arg(long, value_enum)]
-    role: Option<Role>,
+    pub role: Option<Role>,
 }
 
 #[derive(clap::ValueEnum, Clone, Copy, Debug)]
-enum Role {
+pub(super) enum Role {
     /// View nodes, topics and groups, but not records
     Viewer,
     /// Like viewer, and also manage nodes and move partitions
@@ -128,12 +128,12 @@ pub struct DeleteArgs {
     change: ChangeArgs,
 }
 
-fn byte_rate(text: &str) -> Result<u64, String> {
+pub(super) fn byte_rate(text: &str) -> Result<u64, String> {
     units::size(text.trim_end_matches("/s"))
 }
 
 impl Permissions {
-    fn grants(&self, user: &str) -> Vec<Grant> {
+    pub fn grants(&self, user: &str) -> Vec<Grant> {
         let grant = |operation: Operation, resource: Resource, pattern: &str| Grant {
             user: user.to_owned(),
             operation: operation.into(),

@@ -6,7 +6,7 @@ use clap::{Arg, Command};
 const COMMANDS: &[(&str, &[&str])] = &[
     ("Server", &["dev", "serve", "console"]),
     ("Data", &["topic", "produce", "consume", "offsets", "group", "queue", "transaction", "kv", "schema", "sql", "id"]),
-    ("Cluster", &["cluster", "node", "partition", "placement", "tier", "mirror", "bench"]),
+    ("Cluster", &["cluster", "apply", "node", "partition", "placement", "tier", "mirror", "bench"]),
     ("Security", &["cert", "user", "token", "login", "key", "audit"]),
     ("Data directory", &["inspect", "verify", "recover"]),
     ("Other", &["completions", "version"]),

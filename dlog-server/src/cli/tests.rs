@@ -42,6 +42,7 @@ const CONTRACT: &[&str] = &[
     "dlog key show file",
     "dlog offsets t u --at -1h30m",
     "dlog topic ls",
+    "dlog apply file --dry-run --yes --reset-passwords",
     "dlog consume t --group g -F",
     "dlog group ls -o json",
     "dlog group describe g h --members",

@@ -147,7 +147,7 @@ async fn alter_one(
 }
 
 /// Describes each changed setting in a line.
-fn changes(before: &BTreeMap<String, String>, after: &BTreeMap<String, String>) -> Vec<String> {
+pub(crate) fn changes(before: &BTreeMap<String, String>, after: &BTreeMap<String, String>) -> Vec<String> {
     // A setting without effect is listed only while it is set.
     let value =
         |settings: &BTreeMap<String, String>, key| settings.get(key).cloned().unwrap_or_else(|| "default".into());

@@ -2,7 +2,7 @@
 
 use crate::access::{self, CHECK_COMMAND, ChangeArgs};
 use anyhow::{Context, ensure};
-use dlog_client::v1::ChangeAccessRequest;
+use dlog_client::v1::{ChangeAccessRequest, NewPassword};
 use dlog_client::{NotAToken, Token};
 use dlog_core::limits::KIB;
 use dlog_format::cli::runtime;
@@ -42,7 +42,7 @@ fn read_line() -> io::Result<Vec<u8>> {
 }
 
 /// The password in a line as an editor saves it. Spaces belong to it.
-fn check(line: &[u8]) -> Result<&str, &'static str> {
+pub fn check(line: &[u8]) -> Result<&str, &'static str> {
     let line =
         str::from_utf8(line).ok().filter(|line| !line.contains('\0')).ok_or("the password must be text in UTF-8")?;
     match line.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']) {
@@ -53,9 +53,13 @@ fn check(line: &[u8]) -> Result<&str, &'static str> {
     }
 }
 
+/// What a cluster stores of a password, for each mechanism.
+pub fn hashed(user: &str, password: &str) -> Vec<NewPassword> {
+    Mechanism::ALL.map(|mechanism| Credential::new(mechanism, password.as_bytes()).for_user(user)).into()
+}
+
 async fn set(args: &PasswordArgs, password: &str) -> anyhow::Result<Exit> {
-    let hashed = Mechanism::ALL.map(|mechanism| Credential::new(mechanism, password.as_bytes()).for_user(&args.user));
-    let change = ChangeAccessRequest { set_passwords: hashed.into(), ..ChangeAccessRequest::default() };
+    let change = ChangeAccessRequest { set_passwords: hashed(&args.user, password), ..ChangeAccessRequest::default() };
     // An older node would ignore the passwords, and report success.
     let trial = ChangeAccessRequest { dry_run: true, ..change.clone() };
     let planned = args.change.client.connect().await?.security().change(trial).await?.what;

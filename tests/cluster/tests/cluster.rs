@@ -2,6 +2,7 @@
 //! `make check CRATE=dlog-cluster-tests TEST=seed`.
 
 mod addresses;
+mod apply;
 mod backup;
 mod bundle;
 mod changes;

@@ -99,6 +99,7 @@ const REMOTE: &[&str] = &[
     "user quota ME --produce 1MiB",
     "user password ME",
     "user password ME --delete",
+    "apply ./declared.toml",
     "user list",
     "user describe ME",
     "token create ME --save ./second.login",
@@ -192,6 +193,7 @@ fn run_all(cluster: &Cluster, name: &str, dir: &Path) {
         _ => word.replace("ME", name).replace("./", &format!("{}/", dir.display())),
     };
     std::fs::write(dir.join("order.avsc"), ORDER).expect("a file");
+    std::fs::write(dir.join("declared.toml"), format!("[topics.{name}-4]\n[users.{name}]")).expect("a file");
     for line in REMOTE {
         let mut words = Vec::from_iter(line.split(' ').map(word));
         if line.ends_with("RECEIPT") {

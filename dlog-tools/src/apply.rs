@@ -1,0 +1,194 @@
+//! `dlog apply`: gives a cluster the topics, queues and users that a file declares.
+//!
+//! It compares every object and checks every change first, so a mistake in the file changes nothing.
+//! The changes are the requests of the other commands, and each object's are made separately.
+
+mod difference;
+mod file;
+mod queues;
+mod topics;
+mod users;
+
+use crate::each::each;
+use anyhow::Context;
+use difference::Difference;
+use dlog_client::Client;
+use dlog_core::text;
+use dlog_format::cli::{ClientArgs, runtime};
+use dlog_format::exit::{Exit, ExitError};
+use dlog_format::out;
+use dlog_format::show::problem;
+use file::Source;
+use futures_util::{StreamExt, stream};
+use std::path::{Path, PathBuf};
+
+/// A comparison can wait seconds for a node that doesn't answer.
+const COMPARED_AT_ONCE: usize = 16;
+
+const EXAMPLE: &str = r#"The file is TOML. Its keys are the flags of `topic create`, `queue create`, `user create` and
+`user quota`:
+
+  [topics.orders]
+  partitions = 6
+  config = { "retention.ms" = "7d" }
+
+  [queues.mailer]
+  topics = ["orders"]
+
+  [users.shop]
+  write = ["orders"]
+  password_env = "SHOP_PASSWORD"   # or password_file
+
+What the file doesn't name stays as it is, but a named user gets exactly the file's grants."#;
+
+#[derive(clap::Args, Debug)]
+#[command(after_help = EXAMPLE)]
+pub struct ApplyArgs {
+    /// The file, or - for standard input
+    file: PathBuf,
+    /// Print the difference without changing anything, and exit with 5 if there is one
+    #[arg(long)]
+    dry_run: bool,
+    /// Allow changes that delete records or add partitions
+    #[arg(long, short)]
+    yes: bool,
+    /// Also set the passwords of users who have one
+    #[arg(long)]
+    reset_passwords: bool,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+#[derive(Debug, Default)]
+struct Declared {
+    topics: Vec<topics::Topic>,
+    queues: Vec<queues::Queue>,
+    users: Vec<users::User>,
+}
+
+enum Change<'a> {
+    Topic(topics::Change<'a>),
+    Queue(queues::Change<'a>),
+    User(users::Change),
+}
+
+/// The differences in the order of their changes, and the objects that can't be compared or changed.
+#[derive(Default)]
+struct Plan<'a> {
+    differences: Vec<Difference<Change<'a>>>,
+    errors: Vec<anyhow::Error>,
+}
+
+pub fn run(args: &ApplyArgs) -> anyhow::Result<Exit> {
+    let (name, text) = file::read(&args.file)?;
+    let folder = args.file.parent().unwrap_or(Path::new(""));
+    let declared = Declared::parse(Source { name: &name, text: &text }, folder)?;
+    if args.dry_run {
+        return runtime::run_until_interrupted(apply(args, &declared));
+    }
+    runtime::run_change(&format!("`{}`", again(args, "--dry-run")), apply(args, &declared))
+}
+
+fn again(args: &ApplyArgs, flag: &str) -> String {
+    text::command("dlog apply", &[args.file.to_string_lossy()], flag)
+}
+
+impl Declared {
+    fn parse(source: Source<'_>, folder: &Path) -> anyhow::Result<Declared> {
+        let document = source.parse()?;
+        let sections = source.fields(&document, &["topics", "queues", "users"])?;
+        let mut declared = Declared::default();
+        for entry in sections.table("topics")? {
+            declared.topics.push(topics::Topic::parse(&entry)?);
+        }
+        for entry in sections.table("queues")? {
+            declared.queues.push(queues::Queue::parse(&entry)?);
+        }
+        for entry in sections.table("users")? {
+            declared.users.push(users::User::parse(&entry, folder)?);
+        }
+        // A template that has failed leaves such a file.
+        if declared.count() == 0 {
+            return Err(ExitError::usage(format!("{} declares no topic, queue or user", source.name)));
+        }
+        Ok(declared)
+    }
+
+    fn count(&self) -> usize {
+        self.topics.len() + self.queues.len() + self.users.len()
+    }
+}
+
+impl<'a> Plan<'a> {
+    async fn new(client: &Client, declared: &'a Declared, args: &ApplyArgs) -> anyhow::Result<Plan<'a>> {
+        let mut plan = Plan::default();
+        let listed = client.admin().list_topics().await.context("can't list the topics")?;
+        let compared = stream::iter(&declared.topics).map(|topic| topic.compare(client, &listed));
+        plan.add(compared.buffered(COMPARED_AT_ONCE).collect().await, Change::Topic);
+        let compared = stream::iter(&declared.queues).map(|queue| queue.compare(client, &declared.topics));
+        plan.add(compared.buffered(COMPARED_AT_ONCE).collect().await, Change::Queue);
+        if !declared.users.is_empty() {
+            let options = users::Options { resets_passwords: args.reset_passwords, is_dry_run: args.dry_run };
+            plan.add(users::compare(client, &declared.users, options).await?, Change::User);
+        }
+        Ok(plan)
+    }
+
+    fn add<C>(&mut self, compared: Vec<anyhow::Result<Difference<C>>>, wrap: fn(C) -> Change<'a>) {
+        for result in compared {
+            match result {
+                Ok(difference) if difference.is_empty() => {}
+                Ok(difference) => self.differences.push(difference.map(wrap)),
+                Err(error) => self.errors.push(error),
+            }
+        }
+    }
+}
+
+async fn apply(args: &ApplyArgs, declared: &Declared) -> anyhow::Result<Exit> {
+    let client = args.client.connect().await?;
+    let Plan { differences, errors } = Plan::new(&client, declared, args).await?;
+    if args.dry_run {
+        out::print(&String::from_iter(differences.iter().flat_map(Difference::lines).map(|line| line + "\n")))?;
+    }
+    if !errors.is_empty() {
+        errors.iter().for_each(|error| out::note(problem::text(error)));
+        out::note("nothing was changed");
+        return Ok(Exit::Failed);
+    }
+    if differences.is_empty() {
+        out::note(format!("nothing to change: all {} declared objects are as the file says", declared.count()));
+        return Ok(Exit::Done);
+    }
+    let risky = Vec::from_iter(differences.iter().filter(|it| it.needs_yes).map(|it| it.object.as_str())).join(", ");
+    if args.dry_run {
+        if !risky.is_empty() && !args.yes {
+            out::note(format!("--yes is needed for {risky}"));
+        }
+        out::note("nothing was changed");
+        return Ok(Exit::ConditionFailed);
+    }
+    if !risky.is_empty() && !args.yes {
+        return Err(ExitError::usage(format!(
+            "nothing was changed: deleting records or adding partitions needs --yes, for {risky}\n\
+             next: `{}` shows the difference",
+            again(args, "--dry-run")
+        )));
+    }
+    each(&differences, async |difference| change(&client, difference).await).await
+}
+
+async fn change(client: &Client, difference: &Difference<Change<'_>>) -> anyhow::Result<()> {
+    let mut nodes_behind = Vec::new();
+    let changed = match &difference.change {
+        Change::Topic(change) => change.apply(client).await,
+        Change::Queue(change) => change.apply(client).await,
+        Change::User(change) => change.apply(client).await.map(|behind| nodes_behind = behind),
+    };
+    changed.with_context(|| format!("can't apply {}", difference.object))?;
+    difference.lines().for_each(out::note);
+    crate::access::check_confirmed(&nodes_behind)
+}
+
+#[cfg(test)]
+mod tests;

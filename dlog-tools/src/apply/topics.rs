@@ -1,0 +1,225 @@
+//! The topics of `dlog apply`. Only the cluster knows the settings' names and spellings, so its dry
+//! runs say what would change.
+
+use super::difference::{Difference, setting};
+use super::file::{Entry, number};
+use crate::queue_losses::Queues;
+use crate::topic::{alter, tables};
+use anyhow::Context;
+use dlog_client::v1::{TopicDescription, TopicSummary};
+use dlog_client::{Admin, Client, Error, ErrorCode, NewTopic, TopicId};
+use dlog_core::error::ErrorReason;
+use dlog_core::limits::{PARTITIONS_PER_TOPIC_MAX, REPLICAS_PER_PARTITION_MAX};
+use dlog_core::{TopicName, inherited};
+use dlog_format::deletion::DeletionJson;
+use dlog_format::{out, units};
+use std::collections::BTreeMap;
+
+type Config = BTreeMap<String, String>;
+
+/// The values that restore dlog's default. A creation takes none of them.
+const RESETS: [&str; 2] = ["", "default"];
+
+#[derive(Debug)]
+pub struct Topic {
+    pub name: TopicName,
+    pub partitions: Option<u32>,
+    pub replicas: Option<u32>,
+    pub config: Config,
+    place: String,
+    /// The place of each setting.
+    places: BTreeMap<String, String>,
+}
+
+pub enum Change<'a> {
+    Create(&'a Topic),
+    /// It has only what differs. The id keeps it from a new topic of that name.
+    Alter {
+        topic: &'a Topic,
+        id: TopicId,
+        has_settings: bool,
+        replicas: Option<u32>,
+        partitions: Option<u32>,
+    },
+}
+
+impl Topic {
+    pub fn parse(entry: &Entry<'_>) -> anyhow::Result<Topic> {
+        let fields = entry.fields(&["partitions", "replicas", "config"])?;
+        let (mut config, mut places) = (Config::new(), BTreeMap::new());
+        for setting in fields.table("config")?.into_iter().flat_map(Entry::flattened) {
+            let items = setting.items().iter().map(Entry::text).collect::<anyhow::Result<Vec<_>>>()?;
+            // As text, it would restore the default.
+            if items.is_empty() {
+                return Err(setting.error(format!("{} is an empty list; write none, or default", setting.key)));
+            }
+            if config.insert(setting.key.clone(), units::setting(&setting.key, &items.join(","))).is_some() {
+                return Err(setting.error(format!("{} is given twice", setting.key)));
+            }
+            places.insert(setting.key.clone(), setting.place());
+        }
+        Ok(Topic {
+            name: entry.key.parse().map_err(|why| entry.error(why))?,
+            partitions: fields.value("partitions", number(1..=PARTITIONS_PER_TOPIC_MAX))?,
+            replicas: fields.value("replicas", number(1..=REPLICAS_PER_PARTITION_MAX))?,
+            config,
+            place: entry.place(),
+            places,
+        })
+    }
+
+    pub async fn compare(&self, client: &Client, listed: &[TopicSummary]) -> anyhow::Result<Difference<Change<'_>>> {
+        let admin = client.admin();
+        let found = match admin.describe_topic(self.name.as_str()).await {
+            Ok(found) => Some(found),
+            Err(error) if error.code() == ErrorCode::UnknownTopic => None,
+            Err(error) => return Err(error).with_context(|| format!("can't describe topic {}", self.name)),
+        };
+        let compared = match &found {
+            Some(found) => self.alteration(client, found, listed).await,
+            None => self.creation(&admin).await,
+        };
+        let Err(error) = compared else { return Ok(compared?) };
+        let mut place = &self.place;
+        if error.detail().reason == Some(ErrorReason::InvalidSetting) {
+            place = self.place_of_refused(&admin, found.is_some()).await;
+        }
+        Err(error).with_context(|| format!("{place}: can't apply topic {}", self.name))
+    }
+
+    /// The cluster's error has no field for the setting, so each is tried by itself.
+    async fn place_of_refused(&self, admin: &Admin, exists: bool) -> &String {
+        for (key, value) in &self.config {
+            let config = Config::from([(key.clone(), value.clone())]);
+            let is_refused = if exists {
+                admin.alter_topic(self.name.as_str(), config, true).await.is_err()
+            } else {
+                admin.create_topic(self.new_topic(config, true)).await.is_err()
+            };
+            if is_refused {
+                return &self.places[key];
+            }
+        }
+        &self.place
+    }
+
+    fn new_topic(&self, mut config: Config, dry_run: bool) -> NewTopic {
+        config.retain(|_, value| !RESETS.contains(&value.as_str()) && value != inherited::INHERIT);
+        NewTopic {
+            name: self.name.to_string(),
+            partitions: self.partitions.unwrap_or(0),
+            replicas: self.replicas.unwrap_or(0),
+            config,
+            if_not_exists: false,
+            dry_run,
+        }
+    }
+
+    async fn creation(&self, admin: &Admin) -> Result<Difference<Change<'_>>, Error> {
+        let placements = admin.create_topic(self.new_topic(self.config.clone(), true)).await?.placements;
+        tables::warn_of_retention(self.name.as_str(), &self.config, &self.config);
+        let replicas = placements.first().map_or(0, |placement| placement.nodes.len());
+        let mut details = vec![format!("create with partitions = {}, replicas = {replicas}", placements.len())];
+        details.extend(self.config.iter().map(|(key, value)| setting(key, value, None)));
+        Ok(self.difference(details, false, Change::Create(self)))
+    }
+
+    async fn alteration(
+        &self,
+        client: &Client,
+        found: &TopicDescription,
+        listed: &[TopicSummary],
+    ) -> Result<Difference<Change<'_>>, Error> {
+        let (name, id) = (self.name.as_str(), TopicId(found.id));
+        let admin = client.admin().only_topic(id);
+        let (mut details, mut after, mut replicas) = (Vec::new(), found.config.clone(), None);
+        // The description has the present replicas, which differ from the intended number during a move.
+        let intended = listed.iter().find(|topic| topic.id == found.id).map(|topic| topic.replicas);
+        if let Some(count) = self.replicas.filter(|count| Some(*count) != intended) {
+            let plan = admin.change_replicas(name, count, self.config.clone(), true).await?;
+            if plan.before != count {
+                details.push(setting("replicas", &count.to_string(), Some(&plan.before.to_string())));
+                replicas = Some(count);
+            }
+            after = plan.config;
+        } else if !self.config.is_empty() {
+            after = admin.alter_topic(name, self.config.clone(), true).await?;
+        }
+
+        let [before, after] = [found.config.clone(), after].map(without_inheritance);
+        let settings = alter::changes(&before, &after);
+        let has_settings = !settings.is_empty();
+        details.extend(settings);
+        let deletes = has_settings && warn_of_losses(client, found, &changed(&before, &after), &after).await;
+
+        let present = found.partitions.len() as u32;
+        let partitions = self.partitions.filter(|count| *count != present);
+        if let Some(count) = partitions {
+            admin.add_partitions(name, count, true).await?;
+            details.push(setting("partitions", &count.to_string(), Some(&present.to_string())));
+            out::note(format!(
+                "warning: with more partitions in topic {name}, a key's new records may go to another one"
+            ));
+        }
+        let change = Change::Alter { topic: self, id, has_settings, replicas, partitions };
+        Ok(self.difference(details, deletes || partitions.is_some(), change))
+    }
+
+    fn difference<'a>(&self, details: Vec<String>, needs_yes: bool, change: Change<'a>) -> Difference<Change<'a>> {
+        Difference { object: format!("topic {}", self.name), details, needs_yes, change }
+    }
+}
+
+/// A value that is the file's is right, whether the topic has inherited it or not.
+fn without_inheritance(mut config: Config) -> Config {
+    config.retain(|key, _| !inherited::SETTINGS.contains(&key.as_str()));
+    config
+}
+
+/// The settings that turn `before` into `after`.
+fn changed(before: &Config, after: &Config) -> Config {
+    let keys = before.keys().chain(after.keys()).filter(|key| before.get(*key) != after.get(*key));
+    keys.map(|key| (key.clone(), after.get(key).cloned().unwrap_or_default())).collect()
+}
+
+/// Prints the warnings of `dlog topic alter`. Returns whether the change may delete records.
+async fn warn_of_losses(client: &Client, found: &TopicDescription, changed: &Config, after: &Config) -> bool {
+    let name = &found.name;
+    tables::warn_of_conversion(client, found, changed).await;
+    tables::warn_of_retention(name, changed, after);
+    if dlog_format::jobs::compacts(changed) {
+        Queues::find(client).await.of_compaction(name).into_iter().for_each(out::note);
+    }
+    let Some(deletion) = DeletionJson::of(&client.admin(), name, changed).await else { return false };
+    out::note(deletion.warning(name));
+    Queues::find(client).await.of_retention(name).into_iter().for_each(out::note);
+    true
+}
+
+impl Change<'_> {
+    pub async fn apply(&self, client: &Client) -> Result<(), Error> {
+        match *self {
+            Change::Create(topic) => {
+                let created = client.admin().create_topic(topic.new_topic(topic.config.clone(), false)).await?;
+                // The topic has the cluster's defaults for these, where the file asks for dlog's.
+                if topic.config.values().any(|value| RESETS.contains(&value.as_str())) {
+                    let admin = client.admin().only_topic(TopicId(created.topic_id));
+                    admin.alter_topic(topic.name.as_str(), topic.config.clone(), false).await?;
+                }
+            }
+            Change::Alter { topic, id, has_settings, replicas, partitions } => {
+                let (admin, name) = (client.admin().only_topic(id), topic.name.as_str());
+                let config = if has_settings { topic.config.clone() } else { Config::new() };
+                if let Some(count) = replicas {
+                    admin.change_replicas(name, count, config, false).await?;
+                } else if has_settings {
+                    admin.alter_topic(name, config, false).await?;
+                }
+                if let Some(count) = partitions {
+                    admin.add_partitions(name, count, false).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,201 @@
+//! The users of `dlog apply`, with their grants, quotas and passwords.
+
+use super::difference::{Difference, setting};
+use super::file::{Entry, Fields};
+use crate::user::{self, Permissions, Role, password, show};
+use anyhow::{Context, anyhow, ensure};
+use clap::ValueEnum;
+use dlog_client::v1::{ChangeAccessRequest, Quota};
+use dlog_client::{Client, Error};
+use dlog_core::grant::{EVERY_USER, Grant};
+use dlog_core::text::escape;
+use dlog_format::out;
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::os::unix::ffi::OsStringExt;
+use std::path::{Path, PathBuf};
+
+const KEYS: &[&str] = &[
+    "read",
+    "write",
+    "admin",
+    "group",
+    "group_admin",
+    "transactional_id",
+    "role",
+    "produce",
+    "consume",
+    "password_env",
+    "password_file",
+];
+
+#[derive(Debug)]
+pub struct User {
+    name: String,
+    pub grants: BTreeSet<Grant>,
+    pub produce: Option<u64>,
+    pub consume: Option<u64>,
+    pub password: Option<PasswordSource>,
+    place: String,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub enum PasswordSource {
+    Variable(String),
+    File(PathBuf),
+}
+
+#[derive(Clone, Copy)]
+pub struct Options {
+    pub resets_passwords: bool,
+    pub is_dry_run: bool,
+}
+
+/// All of a user's changes are one request, so it never has only some of them.
+pub struct Change(Box<ChangeAccessRequest>);
+
+impl User {
+    /// A password's file is relative to `folder`.
+    pub fn parse(entry: &Entry<'_>, folder: &Path) -> anyhow::Result<User> {
+        let fields = entry.fields(KEYS)?;
+        let grants = BTreeSet::from_iter(permissions(&fields)?.grants(&entry.key).iter().map(Grant::from));
+        for grant in &grants {
+            grant.check().map_err(|why| entry.error(format!("can't grant \"{grant}\": {why}")))?;
+        }
+        let password = match (fields.text("password_env")?, fields.text("password_file")?) {
+            (None, None) => None,
+            _ if entry.key == EVERY_USER => return Err(entry.error("* stands for all users, and has no password")),
+            (Some(name), None) => Some(PasswordSource::Variable(name)),
+            (None, Some(path)) => Some(PasswordSource::File(folder.join(path))),
+            (Some(_), Some(_)) => return Err(entry.error("give password_env or password_file, not both")),
+        };
+        Ok(User {
+            name: entry.key.clone(),
+            grants,
+            produce: fields.value("produce", user::byte_rate)?,
+            consume: fields.value("consume", user::byte_rate)?,
+            password,
+            place: entry.place(),
+        })
+    }
+
+    fn object(&self) -> String {
+        format!("user {}", escape(&self.name))
+    }
+
+    /// `found` is missing for a new user, and for `*` without grants and quotas.
+    fn difference(&self, found: Option<&show::User>, options: Options) -> anyhow::Result<Difference<Change>> {
+        let (mut details, mut request) = (Vec::new(), ChangeAccessRequest::default());
+        if found.is_none() && self.name != EVERY_USER {
+            details.push("create".to_owned());
+            request.create_users.push(self.name.clone());
+        }
+        let found = found.cloned().unwrap_or_default();
+        let present = BTreeSet::from_iter(found.grants);
+        for grant in self.grants.difference(&present) {
+            details.push(format!("grant {grant}"));
+            request.create_grants.push(grant.clone().into());
+        }
+        for grant in present.difference(&self.grants) {
+            details.push(format!("revoke {grant}"));
+            request.revoke_grants.push(grant.clone().into());
+        }
+
+        let mut changed_quota = |key, wanted: Option<u64>, before: Option<u64>| {
+            let before = before.unwrap_or(0);
+            let wanted = wanted.filter(|wanted| *wanted != before)?;
+            details.push(setting(key, &show_rate(wanted), Some(&show_rate(before))));
+            Some(wanted)
+        };
+        let produce = changed_quota("produce", self.produce, found.produce);
+        let consume = changed_quota("consume", self.consume, found.consume);
+        if produce.is_some() || consume.is_some() {
+            request.set_quotas.push(Quota { user: self.name.clone(), produce, consume });
+        }
+
+        if let Some(source) = &self.password
+            && (found.passwords.is_empty() || options.resets_passwords)
+        {
+            details.push("set password".to_owned());
+            match source.read() {
+                Ok(text) => request.set_passwords = password::hashed(&self.name, &text),
+                // A job that only looks for differences shouldn't need the secrets.
+                Err(why) if options.is_dry_run => out::note(format!("warning: {}: {why:#}", self.object())),
+                Err(why) => return Err(why),
+            }
+        }
+        Ok(Difference { object: self.object(), details, needs_yes: false, change: Change(Box::new(request)) })
+    }
+}
+
+fn permissions(fields: &Fields<'_>) -> anyhow::Result<Permissions> {
+    let patterns = |key| fields.list(key, |text| Ok::<_, Infallible>(text.to_owned()));
+    let role = |text: &str| Role::from_str(text, false).map_err(|_| "write viewer, operator or admin");
+    Ok(Permissions {
+        read: patterns("read")?,
+        write: patterns("write")?,
+        admin: patterns("admin")?,
+        group: patterns("group")?,
+        group_admin: patterns("group_admin")?,
+        transactional_id: patterns("transactional_id")?,
+        role: fields.value("role", role)?,
+    })
+}
+
+fn show_rate(bytes: u64) -> String {
+    if bytes == 0 { "unset".to_owned() } else { format!("{bytes} B/s") }
+}
+
+impl PasswordSource {
+    fn read(&self) -> anyhow::Result<String> {
+        let (place, bytes) = match self {
+            PasswordSource::Variable(name) => {
+                (format!("the variable {}", escape(name)), std::env::var_os(name).unwrap_or_default().into_vec())
+            }
+            PasswordSource::File(path) => {
+                let place = format!("the file {}", path.display());
+                let bytes = std::fs::read(path).with_context(|| format!("can't read the password in {place}"))?;
+                (place, bytes)
+            }
+        };
+        ensure!(!bytes.trim_ascii().is_empty(), "the password is missing: {place} has no value");
+        let text = password::check(&bytes).map_err(|why| anyhow!("{place}: {why}"))?;
+        ensure!(!text.contains(['\n', '\r']), "{place} has several lines, and a password has one");
+        Ok(text.to_owned())
+    }
+}
+
+/// Compares all users. The caller's own comes last, because it may lose the right to change the others.
+pub async fn compare(
+    client: &Client,
+    declared: &[User],
+    options: Options,
+) -> anyhow::Result<Vec<anyhow::Result<Difference<Change>>>> {
+    let security = client.security();
+    let access = security.describe().await.context("nothing was changed: can't list the users")?;
+    if !access.closed {
+        out::note("warning: authentication is off, so no grant is enforced: see `dlog cluster close --dry-run`");
+    }
+    let (all, own) = (show::User::all(&access), security.who_am_i().await?.user);
+    let mut declared = Vec::from_iter(declared);
+    declared.sort_by_key(|user| user.name == own || user.name == EVERY_USER);
+    let mut compared = Vec::new();
+    for user in declared {
+        let checked = async {
+            let difference = user.difference(all.iter().find(|found| found.name == user.name), options)?;
+            if !difference.is_empty() {
+                security.change(ChangeAccessRequest { dry_run: true, ..*difference.change.0.clone() }).await?;
+            }
+            anyhow::Ok(difference)
+        };
+        compared.push(checked.await.with_context(|| format!("{}: can't apply {}", user.place, user.object())));
+    }
+    Ok(compared)
+}
+
+impl Change {
+    /// Returns the nodes that haven't confirmed a revocation.
+    pub async fn apply(&self, client: &Client) -> Result<Vec<String>, Error> {
+        Ok(client.security().change(*self.0.clone()).await?.nodes_behind)
+    }
+}
