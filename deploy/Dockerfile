@@ -9,10 +9,12 @@
 # BuildKit is not required. Without it, Docker runs all earlier stages too, and BINARY=none lets `runtime` pass.
 
 FROM debian:bookworm-slim AS base
-# A fixed id, so that volumes keep their owner. A new volume inherits the owner of the directory.
+# A fixed id, so that volumes keep their owner. A new volume inherits the owner and mode of the directory.
+# Group 0 may write there: OpenShift runs an arbitrary user in that group, and a tmpfs belongs to it.
 RUN groupadd --system --gid 7411 dlog \
-    && useradd --system --uid 7411 --gid dlog --home-dir /var/lib/dlog --no-create-home --shell /usr/sbin/nologin dlog \
-    && install -d -m 0700 -o dlog -g dlog /var/lib/dlog /var/lib/dlog-journal /etc/dlog /etc/dlog-sql
+    && useradd --system --uid 7411 --gid dlog --groups root --home-dir /var/lib/dlog --no-create-home \
+        --shell /usr/sbin/nologin dlog \
+    && install -d -m 0770 -o dlog -g root /var/lib/dlog /var/lib/dlog-journal /etc/dlog /etc/dlog-sql
 ENV DLOG_DATA_DIR=/var/lib/dlog
 VOLUME /var/lib/dlog
 EXPOSE 7411 7412 7413 9092
@@ -43,7 +45,8 @@ COPY LICENSE ${BINARY}* /usr/local/bin/
 RUN rm /usr/local/bin/LICENSE; [ "${BINARY}" = none ] || dlog --version \
     || { echo "${BINARY} is missing or does not run on Debian 12. Build it there, or inside the image:" \
         'docker build -f deploy/Dockerfile --build-arg BINARY=none -t dlog .' >&2; exit 1; }
-USER 7411:7411
+# With a group here, the process would lose its other group.
+USER 7411
 
 # ---- A binary compiled from source ----
 FROM rust:1-bookworm AS build
@@ -57,4 +60,4 @@ COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build /src/target/dist/dlog /src/target/dist/dlog-sql /usr/local/bin/
 COPY --from=build /src/LICENSE /src/target/THIRD-PARTY.gz /usr/share/doc/dlog/
 RUN dlog --version
-USER 7411:7411
+USER 7411

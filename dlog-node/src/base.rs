@@ -13,6 +13,7 @@ pub mod limits;
 pub mod listen_on;
 pub mod names;
 pub mod oidc;
+pub mod permissions;
 pub mod polling;
 pub mod random;
 pub(crate) mod timers;

@@ -160,7 +160,7 @@ secret=$(grep -oP 'dlog_\w{10}_\K\w{43}' "$top/kcat.login")
 
 [ "$(docker exec "$n1" id -u)" = 7411 ] || die "the node doesn't run as an ordinary user"
 if docker exec "$n1" sh -c 'echo >/usr/local/bin/x' 2>/dev/null; then die "the root file system can be written to"; fi
-[ "$(docker exec "$n1" stat -c %a /var/lib/dlog)" = 700 ] || die "others can look into the data directory"
+[ "$(docker exec "$n1" stat -c %a:%g /var/lib/dlog)" = 770:0 ] || die "others can look into the data directory"
 if docker port "$n1" | grep -v -- '-> 127\.0\.0\.1:'; then die "a port is published beyond loopback"; fi
 say "ordinary user, read-only root, ports on loopback"
 

@@ -32,6 +32,13 @@ for record in first second; do
     docker rm --force "$name" >/dev/null
 done
 
+# A tmpfs belongs to root, and OpenShift chooses the user.
+for how in --tmpfs=/var/lib/dlog --user=1000650000:0; do
+    docker run --detach --name "$name" --label "$label" "$how" -e DLOG_DEV=true "$image" >/dev/null
+    docker exec "$name" dlog cluster health --wait --timeout 90s >/dev/null
+    docker rm --force --volumes "$name" >/dev/null
+done
+
 awk '/^```yaml/ { inside = 1; next } inside && /^```/ { exit } inside' "$page" | sed "s/image: dlog/image: $image/" >one.yml
 compose+=(--file one.yml)
 "${compose[@]}" up --detach >/dev/null 2>&1

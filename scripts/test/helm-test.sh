@@ -22,4 +22,4 @@ export DLOG_BIN
 [ -x "$DLOG_BIN" ] || { echo "helm: there is no $DLOG_BIN: run \`make build\` first" >&2; exit 1; }
 
 scripts/setup.sh --python
-python3 -B -m unittest discover --verbose --start-directory tests/helm
+python3 -B -m unittest discover --verbose --start-directory tests/helm "$@"

@@ -78,6 +78,7 @@ other_clients() {
 sql_and_console() {
     step_of sql sql scripts/test/interop.sh --sql
     step_of slow console scripts/test/interop.sh --console
+    step_of clients "helm chart" scripts/test/helm-test.sh --pattern test_outside.py
 }
 
 # Most of these use the ports of the manual.

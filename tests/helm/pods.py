@@ -38,6 +38,9 @@ class Pods:
         self.secrets: dict[str, Path] = {}
         self.processes: dict[int, subprocess.Popen[bytes]] = {}
         self.network = f"127.{random.randrange(1, 255)}.{random.randrange(256)}"
+        self.addresses = {f"dlog-{ordinal}": self.address(ordinal) for ordinal in range(10)}
+        # The zone of each pod, as Kubernetes copies it from the pod's machine.
+        self.zones: dict[str, str] = {}
 
     @property
     def spec(self) -> Object:
@@ -60,12 +63,12 @@ class Pods:
         assert ".svc" not in text, f"no pod has this name: {text}"
         return text
 
-    def mount(self, volume: Object, target: Path) -> None:
+    def mount(self, volume: Object, target: Path, address: str) -> None:
         if "emptyDir" in volume:
             return
         if "configMap" in volume:
             for name, text in self.objects[f"ConfigMap/{volume['configMap']['name']}"]["data"].items():
-                (target / name).write_text(self.resolve(text))
+                (target / name).write_text(self.resolve(text).replace('"0.0.0.0:', f'"{address}:'))
             return
         for source in volume["projected"]["sources"]:
             for item in source["secret"]["items"]:
@@ -87,7 +90,7 @@ class Pods:
             target = targets[mount["mountPath"]] = self.folder / ("shared" if is_shared else name) / mount["name"]
             target.mkdir(parents=True, exist_ok=True)
             if mount["name"] not in claims and not is_shared:
-                self.mount(volumes[mount["name"]], target)
+                self.mount(volumes[mount["name"]], target, self.addresses.get(name, ""))
 
         def relocate(path: re.Match[str]) -> str:
             # The root file system is read-only, so every path must be in a volume.
@@ -100,10 +103,16 @@ class Pods:
             text = re.sub(r"\$\((\w+)\)", lambda variable: environment[variable[1]], text)
             return re.sub(r"/\w.*", relocate, self.resolve(text))
 
-        fields = {"metadata.name": name}
+        fields = {"metadata.name": name, "metadata.labels['topology.kubernetes.io/zone']": self.zones.get(name, "")}
         for variable in container["env"]:
-            field = variable.get("valueFrom", {}).get("fieldRef", {}).get("fieldPath")
-            environment[variable["name"]] = fields[field] if field else expand(variable["value"])
+            source = variable.get("valueFrom", {})
+            if "fieldRef" in source:
+                value = fields[source["fieldRef"]["fieldPath"]]
+            elif "secretKeyRef" in source:
+                value = (self.secrets[source["secretKeyRef"]["name"]] / source["secretKeyRef"]["key"]).read_text()
+            else:
+                value = expand(variable["value"])
+            environment[variable["name"]] = value
         words = line.split() or container["command"] + container.get("args", [])
         return [expand(word) for word in words], environment
 
@@ -156,6 +165,22 @@ class Pods:
         _, environment = self.prepare("dlog-admin", self.objects["Deployment/dlog-admin"]["spec"])
         command = [DLOG, *arguments]
         return subprocess.run(command, env=environment, input=stdin, capture_output=True, text=True, timeout=DEADLINE)
+
+    def run_job(self, name: str) -> subprocess.CompletedProcess[str]:
+        command, environment = self.prepare(name, self.objects[f"Job/{name}"]["spec"])
+        environment["PATH"] = f"{Path(DLOG).parent}:{os.defpath}"
+        return subprocess.run(command, env=environment, capture_output=True, text=True, timeout=3 * DEADLINE)
+
+    def behind(self, service: str) -> tuple[str, int]:
+        """The address of the first pod that a Service selects."""
+        spec = self.objects[f"Service/{service}"]["spec"]
+        [target] = [port["targetPort"] for port in spec["ports"]]
+        [port] = [port["containerPort"] for port in self.container["ports"] if port["name"] == target]
+        for ordinal in self.processes:
+            own = {"statefulset.kubernetes.io/pod-name": f"dlog-{ordinal}"}
+            if spec["selector"].items() <= (self.spec["template"]["metadata"]["labels"] | own).items():
+                return self.address(ordinal), port
+        raise AssertionError(f"the Service {service} selects no pod")
 
     def kill_all(self) -> None:
         for process in self.processes.values():

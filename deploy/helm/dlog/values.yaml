@@ -26,6 +26,35 @@ tls:
   # Pod N reads ca.crt, tls.crt and tls.key from the Secret PREFIX-N. The default is NAME-tls,
   # where NAME is the name of the StatefulSet.
   secretPrefix: ""
+  # A Secret with tls.crt and tls.key from a CA that clients trust already. Nodes present it for the
+  # host names that their own certificates lack.
+  publicSecret: ""
+  # A Secret whose ca.crt has the CAs of your applications' client certificates (mTLS).
+  usersCaSecret: ""
+
+# Listeners for clients outside Kubernetes. Each has the Service NAME-LISTENER for the first
+# connection, and NAME-LISTENER-N for pod N. Add new ones at the end. Refused with `insecure`.
+listeners: []
+#  - name: external
+#    port: 9094
+#    # LoadBalancer, NodePort, or ClusterIP behind a proxy that passes TLS through.
+#    type: LoadBalancer
+#    # For each pod in order, HOST or HOST:PORT as clients reach it. With NodePort, PORT is its node port.
+#    hosts: [dlog-0.example.com, dlog-1.example.com, dlog-2.example.com]
+#    # Optional: annotations of all Services, and of single ones by `bootstrap` or a pod's name.
+#    annotations: {}
+#    annotationsOf: {}
+#    # Also optional: bootstrapNodePort, externalTrafficPolicy, loadBalancerClass, loadBalancerSourceRanges.
+
+# A Job gives these to `dlog apply` after each installation and upgrade; see docs/operating/apply.md.
+# It uses admin.loginSecret, and never deletes records or adds partitions.
+apply:
+  # For example {orders: {partitions: 6, config: {retention.ms: 7d}}, events: {}}.
+  topics: {}
+  # For example {mailer: {topics: [orders]}}.
+  queues: {}
+  # For example {shop: {write: [orders], passwordSecret: {name: shop, key: password}}}.
+  users: {}
 
 admin:
   # Run a pod for the command line: kubectl exec deploy/NAME-admin -- dlog cluster health.
@@ -105,11 +134,19 @@ antiAffinity:
   topologyKey: kubernetes.io/hostname
 # Spread the pods over zones as far as the scheduler can.
 spreadOverZones: true
+# Take each node's rack from its pod's zone. This needs Kubernetes 1.35, and no other rack.
+rackFromZone: false
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
 podAnnotations: {}
 podLabels: {}
+
+# These replace single keys of the security contexts of all pods, and "" removes one. By default,
+# pods run as user and group 7411, and meet the Pod Security level `restricted`.
+# On OpenShift: {runAsUser: "", runAsGroup: "", fsGroup: ""}.
+podSecurityContext: {}
+containerSecurityContext: {}
 
 # With OnDelete you restart each pod yourself, once the cluster is healthy. RollingUpdate doesn't
 # look at the cluster's health, and can take the majority away.

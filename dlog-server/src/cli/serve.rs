@@ -8,6 +8,7 @@ use dlog_format::cli::runtime::init_tracing;
 use dlog_format::cli::signals::StopSignals;
 use dlog_format::exit::{Exit, ExitError};
 use dlog_node::base::errors::StartError;
+use dlog_node::base::permissions::check_writable;
 use dlog_storage::StorageError;
 
 /// Runs a node until it stops.
@@ -28,6 +29,8 @@ fn serve(args: ServeArgs) -> anyhow::Result<Exit> {
     let config = args.into_config().map_err(|error| ExitError::usage(format!("{error:#}")))?;
     let threads = socket_threads().min(config.node.memory.socket_threads_max());
     dlog_node::base::limits::check_threads(config.node.shards, threads)?;
+    check_writable(&config.node.data_dir)?;
+    config.node.journal_dir.as_deref().map_or(Ok(()), check_writable)?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .worker_threads(threads)

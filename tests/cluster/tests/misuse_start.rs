@@ -5,6 +5,7 @@ use crate::misuse::Guard;
 use dlog_cluster_tests::process::Process;
 use dlog_cluster_tests::{Cluster, Node, NodeOptions, Ran, Turn, Verb, scrape, skip, verb, wait};
 use std::io::Write;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -19,6 +20,28 @@ fn refused(options: &NodeOptions) -> Ran {
     eprintln!("{}: exit {:?}: {}", ran.line, ran.code, ran.stderr.trim());
     assert!(!ran.stderr.lines().any(|line| line == "ready"), "{ran}");
     ran
+}
+
+#[test]
+fn a_directory_that_it_may_not_write_to_is_told_with_both_users() {
+    let turn = Turn::take("misuse-owner");
+    let closed = turn.dir().join("closed");
+    std::fs::DirBuilder::new().mode(0o500).create(&closed).expect("a folder");
+    let user = rustix::process::getuid();
+    // Without these capabilities, modes hold for root too.
+    let prefix = ["setpriv", "--bounding-set=-dac_override,-dac_read_search", "--inh-caps=-all"].map(String::from);
+    let prefix = if user.is_root() { &prefix[..] } else { &[] };
+    let open = NodeOptions::new(turn.dir(), "n1");
+    let journal = vec!["--journal-dir".to_owned(), closed.display().to_string()];
+    for options in [NodeOptions::new(&closed, "n1"), NodeOptions { flags: journal, ..open }] {
+        let mut command = verb::command_behind(prefix, &dlog_cluster_tests::binary::dlog(), "");
+        let ran = command.args(options.args()).output().expect("it starts");
+        let (said, user) = (String::from_utf8_lossy(&ran.stderr), user.as_raw());
+        assert_eq!(ran.status.code(), Some(1), "{said}");
+        for part in [format!("runs as user {user}"), format!("closed belongs to user {user}"), "mode 0500".to_owned()] {
+            assert!(said.contains(&part), "{part}: {said}");
+        }
+    }
 }
 
 #[test]

@@ -22,6 +22,12 @@
 {{ join "," $servers | quote }}
 {{- end -}}
 
+{{/* For a listener and one of its hosts: the address that clients are given. */}}
+{{- define "dlog.publicAddress" -}}
+{{- $host := last . -}}
+{{ ternary $host (printf "%s:%d" $host (int (first .).port)) (regexMatch ":[0-9]+$" $host) }}
+{{- end -}}
+
 {{- define "dlog.selector" -}}
 app.kubernetes.io/name: dlog
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
@@ -41,20 +47,57 @@ labels:
 {{ printf "%s:%s" $repository (.Values.image.tag | default .Chart.AppVersion | toString) | quote }}
 {{- end -}}
 
-{{/* 7411 is the user of deploy/Dockerfile. */}}
+{{/* The volume with an administrator's login. */}}
+{{- define "dlog.loginVolume" -}}
+name: login
+projected:
+  # 0440
+  defaultMode: 288
+  sources:
+    - secret:
+        name: {{ .Values.admin.loginSecret | default (printf "%s-admin" (include "dlog.name" .)) }}
+        items:
+          - {key: admin.login, path: admin.login}
+{{- end -}}
+
+{{/*
+The defaults are here and not in values.yaml, because `helm upgrade --reuse-values` doesn't see new
+values. 7411 is the user of deploy/Dockerfile.
+*/}}
 {{- define "dlog.podSecurity" -}}
-runAsNonRoot: true
-runAsUser: 7411
-runAsGroup: 7411
-fsGroup: 7411
-fsGroupChangePolicy: OnRootMismatch
-seccompProfile:
-  type: RuntimeDefault
+{{- $defaults := dict "runAsNonRoot" true "runAsUser" 7411 "runAsGroup" 7411 "fsGroup" 7411 -}}
+{{- $_ := set $defaults "fsGroupChangePolicy" "OnRootMismatch" -}}
+{{- $_ := set $defaults "seccompProfile" (dict "type" "RuntimeDefault") -}}
+{{ include "dlog.overridden" (list $defaults .Values.podSecurityContext) }}
 {{- end -}}
 
 {{- define "dlog.containerSecurity" -}}
-allowPrivilegeEscalation: false
-readOnlyRootFilesystem: true
-capabilities:
-  drop: [ALL]
+{{- $defaults := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true -}}
+{{- $_ := set $defaults "capabilities" (dict "drop" (list "ALL")) -}}
+{{ include "dlog.overridden" (list $defaults .Values.containerSecurityContext) }}
+{{- end -}}
+
+{{/* The first map with the keys of the second. A null or an empty text removes a key. */}}
+{{- define "dlog.overridden" -}}
+{{- $all := first . -}}
+{{- range $key, $value := last . -}}
+{{- if or (kindIs "invalid" $value) (eq (toJson $value) `""`) -}}
+{{- $_ := unset $all $key -}}
+{{- else -}}
+{{- $_ := set $all $key $value -}}
+{{- end -}}
+{{- end -}}
+{{ toYaml $all }}
+{{- end -}}
+
+{{/* A value as lines of TOML, with dotted keys for maps. toToml would write 6 as 6.0. */}}
+{{- define "dlog.toml" -}}
+{{- $prefix := first . -}}
+{{- range $key, $value := last . }}
+{{- if kindIs "map" $value }}
+{{- include "dlog.toml" (list (print $prefix (toRawJson $key) ".") $value) }}
+{{- else }}
+{{ $prefix }}{{ toRawJson $key }} = {{ toRawJson $value }}
+{{- end }}
+{{- end }}
 {{- end -}}

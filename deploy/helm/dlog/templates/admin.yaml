@@ -49,14 +49,6 @@ spec:
           volumeMounts:
             - {name: login, mountPath: /etc/dlog/login, readOnly: true}
       volumes:
-        - name: login
-          projected:
-            # 0440
-            defaultMode: 288
-            sources:
-              - secret:
-                  name: {{ .Values.admin.loginSecret | default (printf "%s-admin" $name) }}
-                  items:
-                    - {key: admin.login, path: admin.login}
+        - {{ include "dlog.loginVolume" . | indent 10 | trim }}
           {{- end }}
 {{- end }}

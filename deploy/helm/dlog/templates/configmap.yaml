@@ -36,6 +36,19 @@ data:
     {{- if eq $replicas 1 }}
     single = true
     {{- end }}
+    {{- with $.Values.listeners }}
+    {{- $listen := list (printf "%s:7411" $.Values.listenAddress) }}
+    {{- $advertise := list (printf "%s.%s:7411" $pod $domain) }}
+    {{- range . }}
+    {{- $listen = append $listen (printf "%s:%d" $.Values.listenAddress (int .port)) }}
+    {{- /* checks.yaml refuses too few hosts. */}}
+    {{- if lt $i (len .hosts) }}
+    {{- $advertise = append $advertise (include "dlog.publicAddress" (list . (index .hosts $i))) }}
+    {{- end }}
+    {{- end }}
+    listen = {{ toJson $listen }}
+    advertise = {{ toJson $advertise }}
+    {{- end }}
     {{- $own := get $.Values.podSettings $pod | default dict }}
     {{- range $key, $value := mergeOverwrite (deepCopy $.Values.settings) $own }}
     {{ $key }} = {{ toRawJson $value }}

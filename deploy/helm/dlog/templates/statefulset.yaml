@@ -2,6 +2,8 @@
 {{- $domain := include "dlog.domain" . }}
 {{- $tier := .Values.tier }}
 {{- $hasFolder := hasPrefix "file://" $tier.url }}
+{{- $zone := dict "fieldRef" (dict "fieldPath" "metadata.labels['topology.kubernetes.io/zone']") }}
+{{- $rack := dict "name" "DLOG_RACK" "valueFrom" $zone | toRawJson }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -28,6 +30,13 @@ spec:
       annotations:
         # A node reads its settings only when it starts. A changed member list needs no restart.
         checksum/settings: {{ list .Values.settings .Values.podSettings | toJson | sha256sum | quote }}
+        {{- with .Values.listeners }}
+        {{- $addresses := list }}
+        {{- range . }}
+        {{- $addresses = append $addresses (list .port .hosts) }}
+        {{- end }}
+        checksum/listeners: {{ toJson $addresses | sha256sum | quote }}
+        {{- end }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -69,6 +78,24 @@ spec:
       {{ $key }}: {{ toJson . }}
       {{- end }}
       {{- end }}
+      {{- if .Values.rackFromZone }}
+      # A missing label would give an empty variable, and the node would start without a rack.
+      initContainers:
+        - name: check-zone
+          image: {{ include "dlog.image" . }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          command:
+            - sh
+            - -c
+            - ': "${DLOG_RACK:?rackFromZone needs Kubernetes 1.35, and the label topology.kubernetes.io/zone on each machine}"'
+          env:
+            - {{ $rack }}
+          terminationMessagePolicy: FallbackToLogsOnError
+          resources:
+            {{- toYaml .Values.resources | nindent 12 }}
+          securityContext:
+            {{- include "dlog.containerSecurity" . | nindent 12 }}
+      {{- end }}
       containers:
         - name: dlog
           image: {{ include "dlog.image" . }}
@@ -87,8 +114,11 @@ spec:
             {{- if .Values.persistence.journalSize }}
             - --journal-dir=/var/lib/dlog-journal/journals
             {{- end }}
+            {{- /* Public hosts differ by pod, so with listeners the configuration files have these two. */}}
+            {{- if not .Values.listeners }}
             - --listen={{ .Values.listenAddress }}:7411
             - --advertise=$(POD_NAME).{{ $domain }}:7411
+            {{- end }}
             - --peer-listen={{ .Values.listenAddress }}:7412
             - --peer-advertise=$(POD_NAME).{{ $domain }}:7412
             - --ops-listen={{ .Values.listenAddress }}:7413
@@ -119,6 +149,9 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
+            {{- if .Values.rackFromZone }}
+            - {{ $rack }}
+            {{- end }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -126,6 +159,9 @@ spec:
             - {name: client, containerPort: 7411}
             - {name: peer, containerPort: 7412}
             - {name: ops, containerPort: 7413}
+            {{- range .Values.listeners }}
+            - {name: {{ quote .name }}, containerPort: {{ int .port }}}
+            {{- end }}
           {{- if not .Values.maintenance }}
           # /livez answers during recovery and while the node waits, so no startup probe is needed.
           livenessProbe:
@@ -178,6 +214,19 @@ spec:
                     {{- range $file := list "ca.crt" "tls.crt" "tls.key" }}
                     - {key: {{ $file }}, path: {{ $name }}-{{ $i }}/{{ $file }}}
                     {{- end }}
+              {{- with $.Values.tls.publicSecret }}
+              - secret:
+                  name: {{ quote . }}
+                  items:
+                    - {key: tls.crt, path: {{ $name }}-{{ $i }}/web.crt}
+                    - {key: tls.key, path: {{ $name }}-{{ $i }}/web.key}
+              {{- end }}
+              {{- with $.Values.tls.usersCaSecret }}
+              - secret:
+                  name: {{ quote . }}
+                  items:
+                    - {key: ca.crt, path: {{ $name }}-{{ $i }}/users-ca.crt}
+              {{- end }}
               {{- end }}
         {{- end }}
   volumeClaimTemplates:
