@@ -6,7 +6,7 @@ use super::budget::Budget;
 use super::framing::Received;
 use super::pipeline::Pipeline;
 use super::request::{EncodedResponse, Fault, Parsed, Request, answer_in_first_version};
-use super::sasl::{Login, check_still_valid};
+use super::sasl::{self, Login, check_still_valid};
 use super::{Broker, api_versions, dispatch, framing, order, stats};
 use bytes::Bytes;
 use dlog_core::limits;
@@ -151,8 +151,7 @@ impl Connection {
 
     /// Whether the client has logged in, or needs no SASL.
     fn is_authenticated(&self, broker: Option<&Broker>) -> bool {
-        self.login.caller.is_some()
-            || broker.is_some_and(|broker| broker.context().auth().needs_no_token(&self.info.transport))
+        self.login.caller.is_some() || broker.is_some_and(|broker| sasl::is_needless(broker.context(), &self.info))
     }
 
     /// Reads one request and answers it, after any Produce requests that come first. `length` is the
@@ -252,7 +251,7 @@ impl Connection {
             ApiKey::SaslAuthenticate => {
                 return Ok(Some((self.login.authenticate(auth, &self.info, &mut request).await?, memory)));
             }
-            _ => self.login.caller(auth, &self.info).await?,
+            _ => self.login.caller(broker.context(), &self.info).await?,
         };
         broker.budget = Budget::new(memory);
         broker.age = Arc::clone(&self.age);

@@ -10,6 +10,7 @@ use dlog_core::limits::LOGIN_REFUSAL_DELAY;
 use dlog_net::incoming::ConnectionInfo;
 use dlog_node::api::NodeContext;
 use dlog_node::auth::{Auth, Caller};
+use dlog_node::base::config::WithoutTls;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
@@ -50,9 +51,13 @@ impl Login {
     ///
     /// # Errors
     /// If it isn't authenticated. Kafka's protocol has no answer for that, so the connection ends.
-    pub(super) async fn caller(&mut self, auth: &Arc<Auth>, connection: &ConnectionInfo) -> Result<Caller, Fault> {
+    pub(super) async fn caller(&mut self, context: &NodeContext, connection: &ConnectionInfo) -> Result<Caller, Fault> {
         if self.caller.is_none() && self.mechanism.is_none() {
-            self.caller = auth.log_in(&connection.transport, connection.address(), None).ok();
+            let (auth, transport, address) = (context.auth(), &connection.transport, connection.address());
+            self.caller = match without_tls(context, connection) {
+                WithoutTls::Anonymous => auth.log_in_at_anonymous_listener(transport, address).ok(),
+                _ => auth.log_in(transport, address, None).ok(),
+            };
         }
         if let Some(caller) = &self.caller {
             return Ok(caller.clone());
@@ -68,18 +73,18 @@ impl Login {
         request: &mut Request,
     ) -> Result<EncodedResponse, Fault> {
         let asked: SaslHandshakeRequest = request.decode()?;
-        let is_plain = connection.transport.is_plain();
-        let offered = || Mechanism::all(context.auth()).filter(|it| !is_plain || matches!(it, Mechanism::Scram(_)));
+        let (is_plain, allowed) = (connection.transport.is_plain(), without_tls(context, connection));
+        let offered = || Mechanism::all(context.auth()).filter(|it| !is_plain || it.is_offered(allowed));
         let chosen = offered().find(|it| it.name() == asked.mechanism.as_str());
         let is_in_turn =
             self.expected.is_none() && (self.caller.is_none() || (chosen.is_some() && chosen == self.mechanism));
         let unsupported = ResponseError::UnsupportedSaslMechanism.code();
         let (error, names) = if !is_in_turn {
             (ResponseError::IllegalSaslState.code(), Vec::new())
-        } else if is_plain && !context.config().clients[connection.listener].is_sasl_plaintext {
+        } else if offered().next().is_none() {
             // Without a mechanism the client sends no secret. The answer has no error message, but
             // clients print the list, so the advice stands there.
-            (unsupported, vec![without_tls(context, connection)])
+            (unsupported, vec![advice_without_tls(context, connection)])
         } else {
             (self.mechanism, self.expected, self.is_bare) =
                 (chosen, chosen.map(Expected::First), request.version() == 0);
@@ -156,8 +161,19 @@ pub(super) fn check_still_valid(caller: &Caller) -> Result<(), Fault> {
     if caller.is_anonymous() || caller.check_login().is_ok() { Ok(()) } else { Err(Fault::NoLogin) }
 }
 
+/// Whether a client is accepted as it is: by its certificate, by its listener, or because authentication is off.
+pub(super) fn is_needless(context: &NodeContext, connection: &ConnectionInfo) -> bool {
+    let auth = context.auth();
+    auth.needs_no_token(&connection.transport)
+        || (without_tls(context, connection) == WithoutTls::Anonymous && auth.has_anonymous_user())
+}
+
+fn without_tls(context: &NodeContext, connection: &ConnectionInfo) -> WithoutTls {
+    context.config().clients[connection.listener].without_tls
+}
+
 /// Logs a handshake without TLS, and returns the advice for the client.
-fn without_tls(context: &NodeContext, connection: &ConnectionInfo) -> &'static str {
+fn advice_without_tls(context: &NodeContext, connection: &ConnectionInfo) -> &'static str {
     // librdkafka shows only the first 32 characters.
     let advice = match context.auth().certificates() {
         Some(_) => "none without TLS: use SASL_SSL",

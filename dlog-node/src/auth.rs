@@ -38,6 +38,7 @@ use provider::Provider;
 use quotas::Quotas;
 use refusals::Refusals;
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
@@ -72,6 +73,8 @@ struct Rules {
 #[derive(Debug)]
 pub struct Auth {
     rules: watch::Sender<Rules>,
+    /// Whether the users of `--dev-users` are still to be made. Clients give up after a refused login.
+    awaits_users: AtomicBool,
     quotas: Mutex<Quotas>,
     refusals: Mutex<Refusals>,
     guesses: Mutex<Guesses>,
@@ -103,6 +106,7 @@ impl Auth {
         };
         Arc::new(Auth {
             rules: watch::Sender::new(rules),
+            awaits_users: AtomicBool::new(false),
             quotas: Mutex::default(),
             refusals: Mutex::default(),
             guesses: Mutex::new(Guesses::new(Instant::now())),
@@ -133,8 +137,7 @@ impl Auth {
 
     /// Checks a permission of a user that isn't calling, but for whom the node acts.
     pub(crate) fn check_user(&self, user: &str, permission: Permission<'_>) -> Result<(), ErrorDetail> {
-        let Permission { operation, resource, name } = permission;
-        match self.rules.borrow().access.allows(user, operation, resource, name) {
+        match permission.is_held_by(&self.rules.borrow().access, user) {
             true => Ok(()),
             false => Err(ErrorDetail::rejected(ErrorCode::PermissionDenied, Stage::Service, permission.refusal(user))),
         }

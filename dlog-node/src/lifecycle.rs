@@ -90,6 +90,7 @@ impl Starting {
         crate::base::limits::warn_if_limited(config.memory);
         let (lock, auth) =
             (prepare(&config)?, Auth::new(config.certificates.clone(), config.oidc.clone(), config.user_rules.clone()));
+        auth.set_awaits_users(config.create_users.is_some());
         Ok(Starting {
             config,
             metrics: Arc::new(metrics),
@@ -208,6 +209,7 @@ impl Node {
         if catalogue.wait_for(|catalogue| config.single_node_rule(catalogue.nodes_ever()).is_ok()).await.is_err() {
             return false;
         }
+        crate::api::security::change::create_declared(&self.context).await;
         crate::api::admin::create::create_declared(&self.context).await;
         self.context.has_declared_topics.store(true, Ordering::Release);
         true

@@ -8,6 +8,7 @@ pub mod groups;
 pub mod ids;
 pub mod lost_nodes;
 pub mod machine;
+pub mod open_listeners;
 pub mod oversized;
 pub mod producer_ids;
 pub mod snapshot;

@@ -132,7 +132,10 @@ pub fn config(data_dir: &Path) -> NodeConfig {
     NodeConfig {
         name: "n1".into(),
         data_dir: data_dir.into(),
-        clients: vec![ClientListener { listen: any.into(), advertise: any.to_string(), is_sasl_plaintext: false }; 2],
+        clients: vec![
+            ClientListener { listen: any.into(), advertise: any.to_string(), without_tls: Default::default() };
+            2
+        ],
         peer_listen: any.into(),
         peer_advertise: any.to_string(),
         ops_listen: None,
@@ -143,6 +146,7 @@ pub fn config(data_dir: &Path) -> NodeConfig {
         shards: 1,
         topic_defaults: None,
         create_topics: Default::default(),
+        create_users: None,
         auto_create_topics: None,
         certificates: None,
         insecure: false,

@@ -17,6 +17,9 @@ use prost::Message;
 use rights::Rights;
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The user of the clients of `--anonymous-listener`. Kafka has the same name for them.
+pub const ANONYMOUS: &str = "ANONYMOUS";
+
 /// A SHA-256: of a token, or of a certificate's key.
 pub type Digest = [u8; 32];
 
@@ -155,6 +158,17 @@ impl Access {
             && name.strip_prefix(user).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'));
         let granted = |user| self.rights.get(user).is_some_and(|rights| rights.allows(operation, resource, name));
         owns || granted(user) || granted(EVERY_USER)
+    }
+
+    /// Whether a client without a login may do this, as [`ANONYMOUS`]. What was meant for users with a
+    /// login doesn't count: the grants of [`EVERY_USER`], the names that a user owns, and any role.
+    pub fn allows_anonymous(&self, operation: Operation, resource: Resource, name: &str) -> bool {
+        self.rights.get(ANONYMOUS).is_some_and(|rights| rights.allows_without_role(operation, resource, name))
+    }
+
+    /// Whether a user is a viewer, an operator or an admin.
+    pub fn has_role(&self, user: &str) -> bool {
+        self.allows(user, Operation::Describe, Resource::Cluster, "")
     }
 
     /// Takes one entry of the state store.

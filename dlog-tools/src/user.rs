@@ -1,6 +1,6 @@
 //! `dlog user`: manages users, their permissions and their quotas.
 
-pub(super) mod password;
+pub mod password;
 pub mod show;
 
 use super::access::{self, CHECK_COMMAND, ChangeArgs};

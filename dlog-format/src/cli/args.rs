@@ -54,12 +54,13 @@ impl ClientArgs {
         Client::routed(options, login, router)
     }
 
-    /// Reads the login file, if one is given.
+    /// Reads the login file, if one is given, or if the command is for a development broker beside it.
     ///
     /// # Errors
     /// As [`login_file::read`].
     pub fn login(&self) -> anyhow::Result<Option<Login>> {
-        self.login.as_deref().map(login_file::read).transpose()
+        let of_local_node = || LocalNode::admin_login().filter(|_| self.server.is_none());
+        self.login.clone().or_else(of_local_node).as_deref().map(login_file::read).transpose()
     }
 
     /// The time limit of one request.

@@ -3,12 +3,14 @@
 use crate::addresses::Address;
 use crate::units;
 use dlog_client::Router;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The default of `--listen` with `--dev`.
 pub const DEV_LISTEN: &str = "0.0.0.0:9092";
 /// Marks a data directory that `--dev` has made, and has its [`LocalNode`] as JSON.
 pub const DEV_FILE: &str = ".dev";
+/// The folder of `dlog cert new` that `--dev-users` keeps in the data directory.
+pub const DEV_CERTS: &str = ".dev-certs";
 
 #[derive(Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct LocalNode {
@@ -32,6 +34,13 @@ impl LocalNode {
             let listen = variable("DLOG_LISTEN").or_else(|| is_dev().then(|| DEV_LISTEN.to_owned()))?;
             LocalNode::of(&listen, &variable("DLOG_ADVERTISE").unwrap_or_default())
         })
+    }
+
+    /// The admin's login of a node with `--dev-users`, if this process has its data directory.
+    pub fn admin_login() -> Option<PathBuf> {
+        let dir = PathBuf::from(std::env::var_os("DLOG_DATA_DIR").filter(|dir| !dir.is_empty())?);
+        let login = dir.join(DEV_CERTS).join("admin.login");
+        (dir.join(DEV_FILE).exists() && login.exists()).then_some(login)
     }
 
     fn of(listen: &str, advertise: &str) -> Option<LocalNode> {

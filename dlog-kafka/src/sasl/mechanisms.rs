@@ -3,6 +3,7 @@
 use dlog_core::error::ErrorDetail;
 use dlog_net::incoming::ConnectionInfo;
 use dlog_node::auth::{Auth, Caller, Challenged};
+use dlog_node::base::config::WithoutTls;
 use dlog_protocol::bearer::Bearer;
 use dlog_protocol::scram;
 use dlog_protocol::token::NotAToken;
@@ -22,6 +23,15 @@ impl Mechanism {
     pub fn all(auth: &Auth) -> impl Iterator<Item = Mechanism> {
         let always = [Mechanism::Plain].into_iter().chain(scram::Mechanism::ALL.map(Mechanism::Scram));
         always.chain(auth.has_provider().then_some(Mechanism::OauthBearer))
+    }
+
+    /// Whether a connection without TLS may use it.
+    pub fn is_offered(self, listener: WithoutTls) -> bool {
+        match self {
+            Mechanism::Scram(_) => matches!(listener, WithoutTls::Scram | WithoutTls::ScramOrPlain),
+            Mechanism::Plain => listener == WithoutTls::ScramOrPlain,
+            Mechanism::OauthBearer => false,
+        }
     }
 
     pub fn name(self) -> &'static str {

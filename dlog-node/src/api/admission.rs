@@ -289,7 +289,7 @@ mod tests {
     fn one_copy_must_be_asked_for_beyond_loopback() {
         let config = |listen: &str, single| {
             let listen = listen.parse::<std::net::SocketAddr>().expect("an address").into();
-            let clients = vec![ClientListener { listen, advertise: "n1:7411".into(), is_sasl_plaintext: false }];
+            let clients = vec![ClientListener { listen, advertise: "n1:7411".into(), without_tls: Default::default() }];
             NodeConfig { clients, single, ..crate::testing::config("d".as_ref()) }
         };
         let open = "0.0.0.0:7411";

@@ -8,6 +8,7 @@ use crate::base::clock::wall_clock;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::limits::GRANT_NAME_BYTES_MAX;
 use dlog_protocol::tls::Fingerprint;
+use dlog_replication::access::ANONYMOUS;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -54,6 +55,7 @@ impl Caller {
             Login::Token(token) => token.id.clone(),
             Login::Admin(shown) | Login::Certificate(shown) => shown.chain.fingerprint().to_string(),
             Login::Password { .. } => "password".to_owned(),
+            Login::AnonymousListener => "listener".to_owned(),
             Login::Jwt(_) => "oidc".to_owned(),
             Login::None | Login::Node => String::new(),
         }
@@ -202,6 +204,7 @@ impl Caller {
     fn is_granted(&self, rules: &Rules, permission: Permission<'_>) -> bool {
         match &self.login {
             Login::Admin(_) | Login::Node => true,
+            Login::AnonymousListener => permission.is_held_by(&rules.access, ANONYMOUS),
             login => login.user().is_some_and(|user| {
                 rules.access.allows(user, permission.operation, permission.resource, permission.name)
             }),

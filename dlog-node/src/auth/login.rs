@@ -9,7 +9,7 @@ use dlog_core::error::ErrorDetail;
 use dlog_protocol::bearer::{Bearer, Jwt};
 use dlog_protocol::token::{NotAToken, Token};
 use dlog_protocol::v1::TokenUse;
-use dlog_replication::access::{Access, PasswordName, TokenInfo};
+use dlog_replication::access::{ANONYMOUS, Access, PasswordName, TokenInfo};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -27,7 +27,11 @@ pub(super) enum Login {
     Password {
         name: Arc<PasswordName>,
         since: u64,
+        /// Whether the password itself came without TLS.
+        is_exposed: bool,
     },
+    /// No login, at a listener whose clients are the user [`ANONYMOUS`].
+    AnonymousListener,
     Jwt(Arc<Claims>),
     /// A certificate from the users' CA.
     Certificate(Arc<PeerCertificate>),
@@ -41,6 +45,7 @@ impl Login {
         match self {
             Login::Token(token) => Some(&token.user),
             Login::Password { name, .. } => Some(&name.user),
+            Login::AnonymousListener => Some(ANONYMOUS),
             Login::Jwt(claims) => Some(&claims.user),
             Login::Certificate(shown) => shown.user(),
             Login::None | Login::Admin(_) | Login::Node => None,
@@ -77,6 +82,31 @@ impl Auth {
         token: Option<Result<Bearer, NotAToken>>,
     ) -> Result<Caller, ErrorDetail> {
         self.log_in_with(transport, address, token, true)
+    }
+
+    /// As [`Auth::log_in`] without a token, but a client without a certificate is the user
+    /// [`ANONYMOUS`]. It is only for Kafka's protocol, which no web page can speak.
+    ///
+    /// # Errors
+    /// As [`Auth::log_in`].
+    pub fn log_in_at_anonymous_listener(
+        self: &Arc<Auth>,
+        transport: &Transport,
+        address: Option<IpAddr>,
+    ) -> Result<Caller, ErrorDetail> {
+        if matches!(transport, Transport::Certified(_)) {
+            return self.log_in(transport, address, None);
+        }
+        let caller = Caller::stranger(self, transport, address);
+        if !self.is_open() {
+            caller.access_by_any_transport(false)?;
+        }
+        caller.admit(Login::AnonymousListener)
+    }
+
+    /// Whether the user of anonymous listeners exists.
+    pub fn has_anonymous_user(&self) -> bool {
+        self.rules.borrow().access.has_user(ANONYMOUS)
     }
 
     fn log_in_with(
@@ -137,7 +167,7 @@ impl Caller {
         self.access_by_any_transport(may_be_stale)
     }
 
-    /// The same for SCRAM, which sends no secret. The listener decides whether it needs TLS.
+    /// The same for the logins of which the listener decides whether they need TLS.
     pub(super) fn access_by_any_transport(&self, may_be_stale: bool) -> Result<Arc<Access>, ErrorDetail> {
         let rules = self.auth.rules.borrow();
         if rules.is_current || may_be_stale { Ok(Arc::clone(&rules.access)) } else { Err(not_yet()) }
@@ -219,7 +249,15 @@ impl Caller {
                 end if end <= wall_clock().0 => Err(unauthenticated(format!("the JWT {EXPIRED}"))),
                 end => self.check_user(rules, "JWT").map(|()| Some(end)),
             },
-            Login::Password { name, since } => match rules.access.passwords().get(name) {
+            Login::AnonymousListener => self.check_anonymous_user(rules).map(|()| None),
+            // Whoever has overheard the password could use the role over TLS.
+            Login::Password { name, is_exposed: true, .. } if rules.access.has_role(&name.user) => Err(self
+                .refuse_login(format!(
+                    "{} has a role, so PLAIN needs TLS: use SCRAM or SASL_SSL, and change this password, which others \
+                     may have read",
+                    name.user
+                ))),
+            Login::Password { name, since, .. } => match rules.access.passwords().get(name) {
                 Some(now) if now.since == *since => Ok(None),
                 _ => Err(self.refuse_login("the password was deleted".to_owned())),
             },
@@ -231,6 +269,18 @@ impl Caller {
                 Some(now) => Ok(now.expires_ms),
             },
         }
+    }
+
+    fn check_anonymous_user(&self, rules: &Rules) -> Result<(), ErrorDetail> {
+        if rules.access.has_user(ANONYMOUS) {
+            return Ok(());
+        }
+        let text = format!("--anonymous-listener needs its user: dlog user create {ANONYMOUS} --no-token");
+        if rules.mode == Mode::Open {
+            self.note(Reason::Login(text), false);
+            return Ok(());
+        }
+        Err(self.refuse_login(text))
     }
 
     fn check_anonymous(&self, rules: &Rules) -> Result<(), ErrorDetail> {

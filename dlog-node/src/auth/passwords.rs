@@ -37,7 +37,7 @@ pub struct Challenged {
 }
 
 /// A user's credential and the login that it gives, or a decoy.
-fn credential(access: &Access, user: &str, mechanism: Mechanism) -> (Credential, Option<Login>) {
+fn credential(access: &Access, user: &str, mechanism: Mechanism, is_exposed: bool) -> (Credential, Option<Login>) {
     // The decoy is made for every name, so that the time says nothing either.
     let alike = access.passwords().values().filter(|it| it.name.mechanism == mechanism.name()).take(MODELS_MAX);
     let models = Vec::from_iter(alike.map(|it| (it.iterations, &it.salt.0[..])));
@@ -48,7 +48,7 @@ fn credential(access: &Access, user: &str, mechanism: Mechanism) -> (Credential,
         return (decoy, None);
     };
     let real = Credential { mechanism, iterations, salt: salt.0, stored_key: stored_key.0, server_key: server_key.0 };
-    (real, Some(Login::Password { name: Arc::new(name), since }))
+    (real, Some(Login::Password { name: Arc::new(name), since, is_exposed }))
 }
 
 impl Caller {
@@ -60,24 +60,24 @@ impl Caller {
         let access = self.access_by_any_transport(false)?;
         let exchange =
             ServerExchange::begin(first, &scram::nonce()).map_err(|why| self.refuse_login(why.to_string()))?;
-        let (credential, _) = credential(&access, &exchange.user, mechanism);
+        let (credential, _) = credential(&access, &exchange.user, mechanism, false);
         let challenge = exchange.challenge(&credential);
         Ok((Challenged { stranger: self, exchange, credential }, challenge))
     }
 
-    /// Logs in with the password itself.
+    /// Logs in with the password itself. The listener has decided whether that needs TLS.
     ///
     /// # Errors
     /// As [`Challenged::finish`], and `unavailable` while too many others wait.
     pub async fn with_password(self, user: String, password: String) -> Result<Caller, ErrorDetail> {
-        if self.current_access(false)?.passwords().is_empty() {
+        if self.access_by_any_transport(false)?.passwords().is_empty() {
             return Err(self.refuse_login(WRONG.to_owned()));
         }
         self.check_budget(&user)?;
         let judge = move || {
-            let access = self.current_access(false)?;
+            let (access, is_exposed) = (self.access_by_any_transport(false)?, self.is_plain);
             let fitting = |mechanism| {
-                let (credential, login) = credential(&access, &user, mechanism);
+                let (credential, login) = credential(&access, &user, mechanism, is_exposed);
                 credential.fits(password.as_bytes()).then_some(login).flatten()
             };
             self.judge(&access, &user, || Mechanism::ALL.into_iter().find_map(fitting))
@@ -120,7 +120,7 @@ impl Challenged {
     /// `unauthenticated`; `unavailable` if the proof isn't judged, so that the client comes again.
     pub fn finish(self, second: &[u8]) -> Result<(Caller, String), ErrorDetail> {
         let (access, user) = (self.stranger.access_by_any_transport(false)?, &self.exchange.user);
-        let (present, login) = credential(&access, user, self.credential.mechanism);
+        let (present, login) = credential(&access, user, self.credential.mechanism, false);
         let signature = self.exchange.finish(&self.credential, second);
         if signature.is_some() && present.stored_key != self.credential.stored_key {
             return Err(try_again("the password has changed during the login"));

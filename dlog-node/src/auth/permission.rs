@@ -1,7 +1,7 @@
 //! [`Permission`]: what an operation requires of its caller, and the error message if it is denied.
 
 use dlog_core::text;
-use dlog_replication::access::{Access, Grant, Operation, Resource};
+use dlog_replication::access::{ANONYMOUS, Access, Grant, Operation, Resource};
 
 /// An operation on a resource with a name. The cluster's name is empty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,6 +33,14 @@ impl<'a> Permission<'a> {
         Permission { operation, resource: Resource::TransactionalId, name }
     }
 
+    /// Whether a user has it, however that user logs in. [`ANONYMOUS`] may have no login at all.
+    pub(super) fn is_held_by(self, access: &Access, user: &str) -> bool {
+        if user == ANONYMOUS {
+            return access.allows_anonymous(self.operation, self.resource, self.name);
+        }
+        access.allows(user, self.operation, self.resource, self.name)
+    }
+
     /// Says what a user may not do, and the command that allows it.
     pub(super) fn refusal(self, user: &str) -> String {
         use Operation::{Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, Read, Write};
@@ -40,7 +48,7 @@ impl<'a> Permission<'a> {
         let name = if text::quote(self.name) == self.name { self.name.to_owned() } else { format!("{:?}", self.name) };
         let grant = |flags: &str| text::command("dlog user grant", &[user], flags);
         let grant_with = |flag: &str| self.is_grantable().then(|| grant(&text::flag(flag, self.name)));
-        let owns_names = Access::owns_names(user);
+        let owns_names = Access::owns_names(user) && user != ANONYMOUS;
         let (action, command) = match (self.resource, self.operation) {
             (Resource::Topic, Read) => (format!("read topic {name}"), grant_with("--read")),
             (Resource::Topic, Write) => (format!("write to topic {name}"), grant_with("--write")),
@@ -68,6 +76,11 @@ impl<'a> Permission<'a> {
             (Resource::Group, _) => {
                 let or_grant = grant_with("--group").map(|command| format!(", or: {command}")).unwrap_or_default();
                 return format!("{user} may use the groups {user} and {user}.…, not {name}. Rename it{or_grant}");
+            }
+            _ if user == ANONYMOUS => {
+                return format!(
+                    "this needs a role, which {user} can't have without a login: log in as a user with one"
+                );
             }
             (_, Describe | DescribeConfigs) => ("see the cluster".to_owned(), Some(grant("--role viewer"))),
             (_, Alter) => ("change nodes and partitions".to_owned(), Some(grant("--role operator"))),

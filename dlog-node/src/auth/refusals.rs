@@ -84,7 +84,9 @@ impl Refusals {
     pub(super) fn list(&self, access: &Access) -> Vec<v1::Refusal> {
         let stands = |kind: &Kind| match &kind.reason {
             Reason::Login(_) => true,
-            Reason::Permission(operation, resource, name) => !access.allows(&kind.user, *operation, *resource, name),
+            Reason::Permission(operation, resource, name) => {
+                !Permission { operation: *operation, resource: *resource, name }.is_held_by(access, &kind.user)
+            }
         };
         let message = |(kind, counted): (&Kind, &Counted)| v1::Refusal {
             node: String::new(),

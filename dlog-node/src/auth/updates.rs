@@ -5,6 +5,7 @@ use crate::base::certificates::Certificates;
 use dlog_replication::Catalogue;
 use dlog_storage::Identity;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 impl Auth {
     /// Takes users, grants and revocations from the catalogue of the node with this identity.
@@ -12,6 +13,7 @@ impl Auth {
         let own = catalogue.node(identity.node).filter(|info| info.is_registered());
         let (access, is_current) = (catalogue.access(), own.is_some_and(|info| info.boot >= identity.boot.number));
         let has_changed = self.rules.send_if_modified(|rules| {
+            let is_current = is_current && !self.awaits_users();
             let mode = match () {
                 () if access.is_closed() => Mode::Closed,
                 // A new node applies old commands first, from a time when the cluster was open.
@@ -29,6 +31,15 @@ impl Auth {
             lock(&self.token_uses).retain(|id, _| access.token(id).is_some());
             lock(&self.quotas).forget_idle();
         }
+    }
+
+    /// While this is set, clients are told to try again. It counts from the next catalogue that is taken.
+    pub(crate) fn set_awaits_users(&self, awaits: bool) {
+        self.awaits_users.store(awaits, Ordering::Release);
+    }
+
+    pub(crate) fn awaits_users(&self) -> bool {
+        self.awaits_users.load(Ordering::Acquire)
     }
 
     /// Stores why the certificates in the folder can't be used. Returns the problem before it.

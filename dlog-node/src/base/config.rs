@@ -9,6 +9,7 @@ use dlog_core::units::show_bytes;
 use dlog_core::{ErrorCode, ErrorDetail, Stage, limits};
 use dlog_groups::transactions::IDLE_KEPT;
 use dlog_protocol::tls::TlsClient;
+use dlog_protocol::v1::ChangeAccessRequest;
 use dlog_replication::catalogue::TopicDefaults;
 use dlog_replication::command::SetTopicDefaults;
 use dlog_storage::StallBounds;
@@ -50,6 +51,8 @@ pub struct NodeConfig {
     pub auto_create_topics: Option<u32>,
     /// The topics that must exist before the node is ready, with their partitions. 0 is the default.
     pub create_topics: BTreeMap<dlog_core::TopicName, u32>,
+    /// The users of `--dev-users`, which are made before any login is judged.
+    pub create_users: Option<ChangeAccessRequest>,
     /// The defaults of new topics, for a cluster that has never had any.
     pub topic_defaults: Option<SetTopicDefaults>,
     /// `None` turns TLS off.
@@ -121,8 +124,19 @@ pub struct ClientListener {
     pub listen: ListenOn,
     /// The address at which its clients can reach the node.
     pub advertise: String,
-    /// Whether Kafka's clients may log in with SCRAM without TLS.
-    pub is_sasl_plaintext: bool,
+    pub without_tls: WithoutTls,
+}
+
+/// How Kafka's clients get in at a listener without TLS. Every listener also takes all logins over TLS.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum WithoutTls {
+    #[default]
+    Refused,
+    Scram,
+    /// PLAIN is only for passwords of users without a role.
+    ScramOrPlain,
+    /// A client without a login is the user `ANONYMOUS`, also over TLS.
+    Anonymous,
 }
 
 /// The limit of `--shards`. More journals on one disk would only compete for its syncs.

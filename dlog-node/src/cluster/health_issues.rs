@@ -7,6 +7,7 @@ mod disks;
 pub mod fullness;
 mod groups;
 mod links;
+mod listeners;
 pub mod mirrors;
 mod producers;
 pub mod stalls;
@@ -33,7 +34,11 @@ pub const INDEX_FAILED: &str = "index_failed";
 
 /// All problems of this node.
 pub fn health_issues(context: &NodeContext) -> Vec<NodeTrouble> {
-    let all = insecure(context).into_iter().chain(clock(context)).chain(disks::issues(context));
+    let all = insecure(context)
+        .into_iter()
+        .chain(listeners::issues(context))
+        .chain(clock(context))
+        .chain(disks::issues(context));
     let all = all.chain(certificate_ends(context)).chain(bad_certificate(context)).chain(tokens_end(context));
     let retention_waits = context.replicas.retention_waits.lock().expect("no holder panics").clone();
     let files_removed = context.replicas.files_removed.lock().expect("no holder panics").clone();

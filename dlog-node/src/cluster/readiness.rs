@@ -73,6 +73,9 @@ impl Readiness {
             return Err("the node isn't registered yet: is a majority of the metadata group's nodes up?".into());
         }
         context.config.single_node_rule(context.catalogue().nodes_ever()).map_err(|error| error.message)?;
+        if context.auth.awaits_users() {
+            return Err("the users of --dev-users don't exist yet".into());
+        }
         if let Some(name) = context.missing_topics().first() {
             return Err(format!("the topic {name} of --create-topics doesn't exist yet"));
         }

@@ -1,5 +1,6 @@
 //! The state of the cluster according to the reports of all nodes: leaders and progress.
 
+use super::open_listeners;
 use crate::base::names::name_of_log;
 use dlog_core::{LogId, NodeId, Offset, ReplicaId, Term};
 use dlog_protocol::v1::{NodeReportResponse, NodeTrouble, ReplicaReport};
@@ -45,6 +46,9 @@ impl ClusterView {
             for replica in &report.replicas {
                 by_log.entry(LogId(replica.log)).or_default().push(replica.clone());
             }
+        }
+        for (node, warning) in open_listeners::differences(&nodes, catalogue) {
+            health_reports.entry(node).or_default().warnings.push(warning);
         }
         let leaders = health::leaders(&health_reports).into_iter().map(|(log, found)| (log, found.leader)).collect();
         let damaged = damaged_logs(nodes.values().flatten().flat_map(|report| &report.troubles), catalogue);

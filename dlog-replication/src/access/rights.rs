@@ -86,6 +86,15 @@ impl Rights {
             || self.on_name(Resource::Cluster, "") & implying_everywhere(wanted) != 0
     }
 
+    /// Of the grants on the cluster, only the one to create topics is no part of a role.
+    pub(super) fn allows_without_role(&self, wanted: Operation, resource: Resource, name: &str) -> bool {
+        if wanted == Operation::Create && self.on_name(Resource::Cluster, "") & bit(wanted) != 0 {
+            return true;
+        }
+        let held = self.on_name(resource, name) | self.on_prefixes(resource, name);
+        resource != Resource::Cluster && held & implying(wanted) != 0
+    }
+
     fn on_name(&self, resource: Resource, name: &str) -> Operations {
         self.0.get(&(resource, false)).and_then(|names| names.get(name)).copied().unwrap_or_default()
     }

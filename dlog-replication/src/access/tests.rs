@@ -197,6 +197,21 @@ fn a_password_is_stored_unseen_and_goes_with_its_user() {
     assert!(!Access::default().allows("shop.eu", Operation::Read, Resource::Group, "shop.eu"), "that is shop's");
 }
 
+#[test]
+fn an_anonymous_client_owns_no_names_and_has_no_role() {
+    let mut stored = Stored::default();
+    let on_cluster = |operation| Grant::new(ANONYMOUS, operation, Resource::Cluster, "");
+    let create_grants = vec![on_cluster(Operation::All), on_cluster(Operation::Create)];
+    let change = ChangeAccess { create_users: vec![ANONYMOUS.into()], create_grants, ..ChangeAccess::default() };
+    stored.apply(change).expect("valid");
+    let access = stored.catalogue.access();
+    assert!(access.has_role(ANONYMOUS) && access.allows_anonymous(Operation::Create, Resource::Topic, "t"));
+    for (resource, name) in [(Resource::Group, ANONYMOUS), (Resource::Topic, "t"), (Resource::Cluster, "")] {
+        assert!(access.allows(ANONYMOUS, Operation::Describe, resource, name), "with a login, it is any user");
+        assert!(!access.allows_anonymous(Operation::Describe, resource, name), "{resource:?}");
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 

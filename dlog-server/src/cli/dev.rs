@@ -14,7 +14,7 @@ use dlog_format::schemas::settings::RegistryArgs;
 use dlog_http::settings::HttpConfig;
 use dlog_metrics::process;
 use dlog_node::base::certificates::Certificates;
-use dlog_node::base::config::{ClientListener, NodeConfig};
+use dlog_node::base::config::{ClientListener, NodeConfig, WithoutTls};
 use dlog_node::base::listen_on::ListenOn;
 use dlog_node::lifecycle::has_identity;
 use dlog_tools::cert::folder::{CA_KEY, FIRST_ADMIN, Folder};
@@ -63,7 +63,7 @@ impl DevArgs {
             clients: vec![ClientListener {
                 listen: ListenOn::from(self.address(i, 1)).with_both_loopbacks(),
                 advertise: self.address(i, 1).to_string(),
-                is_sasl_plaintext: false,
+                without_tls: WithoutTls::Refused,
             }],
             peer_listen: self.address(i, 2).into(),
             peer_advertise: self.address(i, 2).to_string(),
@@ -76,6 +76,7 @@ impl DevArgs {
             auto_create_topics: Some(self.partitions.unwrap_or(0)),
             topic_defaults: None,
             create_topics: BTreeMap::new(),
+            create_users: None,
             certificates: None,
             insecure: false,
             single: true,

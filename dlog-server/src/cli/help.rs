@@ -17,7 +17,7 @@ const SERVE_FLAGS: &[(&str, &[&str])] = &[
     ("Storage", &["data-dir", "journal-dir", "shards", "memory", "disk-"]),
     ("Network", &["listen", "advertise", "peer-", "ops-listen", "http"]),
     ("Cluster", &["initial-cluster", "join", "rack", "cluster-name", "single"]),
-    ("Security", &["cert", "insecure", "oidc-"]),
+    ("Security", &["cert", "insecure", "plain-", "anonymous-", "oidc-"]),
     (
         "Topics and clients",
         &["auto-create-topics", "create-topics", "topic-defaults", "transaction-", "expiry-", "kafka-"],
@@ -69,6 +69,6 @@ mod tests {
         let tree = with_headings(Cli::command());
         let flags = tree.find_subcommand("serve").expect("a command").get_arguments();
         let general = flags.filter(|flag| !flag.is_hide_set() && flag.get_help_heading().is_none());
-        assert_eq!(Vec::from_iter(general.filter_map(Arg::get_long)), ["dev", "name", "config"]);
+        assert_eq!(Vec::from_iter(general.filter_map(Arg::get_long)), ["dev", "dev-users", "name", "config"]);
     }
 }

@@ -1,6 +1,8 @@
 //! The table of permissions against the list of Kafka's requests, on a real closed node. With
 //! `--nocapture` it prints the response to each request.
 
+mod anonymous;
+
 use super::{APIS, Client, fetch, text, topic_a, versions};
 use crate::testing::closed::{ADMIN, ClosedNode, OPERATOR, Right, VIEWER, group, near_misses, topic};
 use bytes::{Bytes, BytesMut};

@@ -7,13 +7,16 @@
 
 mod client_listeners;
 mod dev;
+mod dev_users;
 pub mod file;
 mod network;
 mod oidc;
 mod size;
 pub mod tier;
 mod topics;
+mod without_tls;
 
+use crate::startup::dev_directory;
 use crate::startup::server::Settings;
 use anyhow::Context;
 use dlog_core::TopicName;
@@ -29,7 +32,7 @@ use dlog_storage::StallBounds;
 use file::Sources;
 use network::Network;
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use tier::TierArgs;
 
 #[derive(clap::Args, Debug, Default, Clone)]
@@ -39,6 +42,10 @@ pub struct ServeArgs {
     #[arg(long, env = "DLOG_DEV", num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
     #[arg(value_parser = units::switch)]
     pub dev: Option<bool>,
+    /// With --dev, require a login, and create these users, who may use all topics and groups:
+    /// NAME:PASSWORD,… Kafka's clients log in by PLAIN or SCRAM, also without TLS
+    #[arg(long, env = "DLOG_DEV_USERS", value_name = "LIST", hide_env_values = true)]
+    pub dev_users: Option<String>,
     /// Name of this node, unique in the cluster
     #[arg(long, env = "DLOG_NAME")]
     pub name: Option<String>,
@@ -99,6 +106,15 @@ pub struct ServeArgs {
     #[arg(long, env = "DLOG_INSECURE", num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
     #[arg(value_parser = units::switch)]
     pub insecure: Option<bool>,
+    /// Also take PLAIN on SASL_PLAINTEXT listeners, from users without a role. Anyone on the network
+    /// can read their passwords
+    #[arg(long, env = "DLOG_PLAIN_WITHOUT_TLS", num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
+    #[arg(value_parser = units::switch)]
+    pub plain_without_tls: Option<bool>,
+    /// Let Kafka's clients without a login in as the user ANONYMOUS, on the listeners of --listen
+    /// with these names, separated by commas
+    #[arg(long, env = "DLOG_ANONYMOUS_LISTENER", value_name = "NAME")]
+    pub anonymous_listener: Option<String>,
     /// What to serve over HTTP on the client port: the API and the web console (on), only the API
     /// (api), or nothing (off) [default: on]
     #[arg(long, env = "DLOG_HTTP", num_args = 0..=1, default_missing_value = "on", value_name = "on|api|off")]
@@ -176,22 +192,17 @@ impl ServeArgs {
         if is_dev {
             self.add_dev_defaults()?;
         }
+        let create_users = self.users_to_create()?;
         let name =
             self.name.clone().context("--name is missing: each node needs a name that is unique in the cluster")?;
         let data_dir =
             self.data_dir.clone().context("--data-dir is missing: specify the directory for this node's data")?;
-        let certificates = self.certs.as_ref().map(|dir| Certificates::read(dir, &name)).transpose()?;
+        let certificates = self.certificates(&data_dir, &name)?;
         let Network { clients, peer_listen, peer_advertise, ops_listen, initial_cluster, join } =
             Network::of(&self, certificates.as_ref())?;
-        anyhow::ensure!(
-            certificates.is_some() || self.certificate_rules.is_none(),
-            "--certificate-rules needs --certs"
-        );
-        let user_rules =
-            self.certificate_rules.as_deref().map(UserRules::parse).transpose().context("--certificate-rules")?;
         let (memory, shards) = (self.budget(), self.shards_in(&data_dir));
         let config = NodeConfig {
-            user_rules: user_rules.unwrap_or_default(),
+            user_rules: self.user_rules(certificates.is_some())?,
             oidc: self.oidc.into_config(certificates.is_some())?,
             certificates,
             name,
@@ -210,6 +221,7 @@ impl ServeArgs {
             auto_create_topics: self.auto_create_topics.unwrap_or(false).then_some(0),
             topic_defaults: self.topic_defaults,
             create_topics: self.create_topics.unwrap_or_default(),
+            create_users,
             insecure: self.insecure.unwrap_or(false),
             single: self.single.unwrap_or(false),
             disk_reserve: parsed("--disk-reserve", self.disk_reserve, units::size)?,
@@ -234,6 +246,21 @@ impl ServeArgs {
             registry: self.registry.read(dlog_http::TIMEOUT)?,
         };
         Ok(Settings { node: config, http, is_dev })
+    }
+
+    /// Those of `--certs`, or those that `--dev-users` makes.
+    fn certificates(&self, data_dir: &Path, name: &str) -> anyhow::Result<Option<Certificates>> {
+        let dir = match self.dev_users {
+            Some(_) => Some(dev_directory::make_certificates(data_dir, name, &self.advertised_hosts())?),
+            None => self.certs.clone(),
+        };
+        dir.map(|dir| Certificates::read(&dir, name)).transpose()
+    }
+
+    fn user_rules(&self, has_certificates: bool) -> anyhow::Result<UserRules> {
+        let Some(rules) = &self.certificate_rules else { return Ok(UserRules::default()) };
+        anyhow::ensure!(has_certificates, "--certificate-rules needs --certs");
+        UserRules::parse(rules).context("--certificate-rules")
     }
 }
 

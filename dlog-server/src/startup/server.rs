@@ -42,17 +42,12 @@ impl Server {
     pub async fn start(Settings { node, http, is_dev }: Settings) -> anyhow::Result<Server> {
         let mut starting = Starting::new(node, Metrics::new(dlog_kafka::stats::new()))?;
         if is_dev {
-            dev_directory::check(&starting.config.data_dir)?;
+            dev_directory::check(&starting.config.data_dir, starting.config.create_users.is_some())?;
         }
         let (shutdown, closing) = watch::channel(false);
         let (mut listeners, peers) = open_ports(&mut starting, http, &closing).await?;
         if is_dev {
             dev_directory::mark(&starting.config)?;
-            tracing::warn!(
-                "this is a development broker (--dev): it is open to all who reach {}, without a login or TLS, and \
-                 keeps only one copy of each record",
-                starting.config.clients[0].listen
-            );
         }
         let stats = Arc::clone(&starting.metrics.connections.peer);
         let limiter = listeners::limiter_for_peers(starting.config.handles()?.peers, stats);

@@ -53,6 +53,11 @@ pub(crate) struct ClosedNode {
 impl ClosedNode {
     /// Starts the node, with the topics `hidden` and `a` and the group `g`.
     pub(crate) async fn start() -> ClosedNode {
+        ClosedNode::start_with(ServeArgs { listen: Some(vec!["127.0.0.1:0".into()]), ..ServeArgs::default() }).await
+    }
+
+    /// The same with other listeners, of which the first is for the admin.
+    pub(crate) async fn start_with(listeners: ServeArgs) -> ClosedNode {
         let (dir, any) = (tempfile::tempdir().expect("a folder"), || Some("127.0.0.1:0".to_owned()));
         let folder =
             Folder::create(dir.path(), &[("n1".to_owned(), "127.0.0.1:2".to_owned())].into(), &[]).expect("a CA");
@@ -60,11 +65,10 @@ impl ClosedNode {
             name: Some("n1".into()),
             data_dir: Some(dir.path().join("data")),
             certs: Some(dir.path().join("n1")),
-            listen: Some(Vec::from_iter(any())),
             peer_listen: any(),
             ops_listen: any(),
             disk_reserve: Some("16MiB".into()),
-            ..ServeArgs::default()
+            ..listeners
         };
         let node = Server::start(args.into_config().expect("valid")).await.expect("it starts");
         assert!(node.node().ready().await);

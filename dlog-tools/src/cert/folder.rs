@@ -60,6 +60,25 @@ impl Folder {
         Ok(Folder { dir: dir.to_owned(), authority: Authority::read(&read(CA_KEY)?, read(CA)?)? })
     }
 
+    /// Gives a node without peers a new certificate for these hosts, and returns its directory. The CA
+    /// is created if there is none.
+    ///
+    /// # Errors
+    /// If the directory can't be written, or a name can't stand in a certificate.
+    pub fn certify_single_node(dir: &Path, name: &str, hosts: &[String]) -> anyhow::Result<PathBuf> {
+        let folder = if dir.join(CA).exists() {
+            Folder::open(dir)?
+        } else {
+            // A start that was killed may have left a key without its certificate.
+            let _ = std::fs::remove_dir_all(dir);
+            let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(dir);
+            made.with_context(|| format!("can't create {}", dir.display()))?;
+            Folder::create(dir, &BTreeMap::new(), &[])?
+        };
+        folder.renew_node(name, None, hosts)?;
+        Ok(dir.join(name))
+    }
+
     /// The login file of an admin.
     pub fn login_path(&self, name: &str) -> PathBuf {
         self.dir.join(format!("{name}.login"))
@@ -67,13 +86,17 @@ impl Folder {
 
     /// Writes an admin's login, in place of an older one.
     pub(super) fn write_admin(&self, name: &str) -> anyhow::Result<()> {
+        self.write_admin_at(name, &self.servers())
+    }
+
+    /// The same for a cluster at these addresses.
+    ///
+    /// # Errors
+    /// If the file can't be written.
+    pub fn write_admin_at(&self, name: &str, servers: &[String]) -> anyhow::Result<()> {
         let Issued { certificate, key } = self.authority.issue_admin(name)?;
         let proof = [("certificate", certificate.as_str()), ("key", &key)];
-        write(
-            &self.login_path(name),
-            &login_file::text(&self.servers(), self.authority.certificate_pem(), name, &proof),
-            true,
-        )
+        write(&self.login_path(name), &login_file::text(servers, self.authority.certificate_pem(), name, &proof), true)
     }
 
     /// Writes the directory of a node that joins the others.

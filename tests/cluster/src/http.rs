@@ -42,6 +42,11 @@ impl Http {
         Http::with_login(node, None)
     }
 
+    /// Without a token.
+    pub fn over(socket: Socket) -> Http {
+        Http { socket: BufReader::new(socket), authorization: String::new(), events: Vec::new() }
+    }
+
     /// With a user's login it uses TLS, and sends the token with every request.
     pub fn with_login(node: &Node, login: Option<&Login>) -> Http {
         let token = login.and_then(Login::token);

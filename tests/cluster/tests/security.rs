@@ -4,6 +4,7 @@ mod certificates;
 mod closing;
 mod doors;
 mod foreign_names;
+mod listeners;
 mod names;
 mod oidc;
 mod passwords;

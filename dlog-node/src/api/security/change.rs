@@ -21,6 +21,7 @@ use tokio::time::Instant;
 
 /// The interval at which the nodes are polled.
 const ASK_AGAIN: Duration = Duration::from_millis(10);
+const DECLARED_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Applies a change, or with `dry_run` only checks it.
 ///
@@ -64,6 +65,17 @@ pub async fn change(
     };
     let catalogue = context.catalogue();
     Ok(ChangeAccessResponse { what, nodes_behind: behind.into_iter().map(|node| catalogue.node_name(node)).collect() })
+}
+
+/// Makes the users of `--dev-users`, and tries until that succeeds. Only then are logins judged.
+pub(crate) async fn create_declared(context: &Arc<NodeContext>) {
+    let Some(request) = &context.config.create_users else { return };
+    while let Err(error) = change(context, &Caller::node(&context.auth), request.clone()).await {
+        tracing::warn!("the node is not ready: it can't create the users of --dev-users: {}", error.message);
+        tokio::time::sleep(DECLARED_BACKOFF).await;
+    }
+    context.auth.set_awaits_users(false);
+    context.auth.take_catalogue(&context.catalogue(), &context.identity);
 }
 
 fn takes_away(change: &ChangeAccess) -> bool {

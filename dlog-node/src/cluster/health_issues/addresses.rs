@@ -1,7 +1,7 @@
 //! What in a node's own settings keeps clients out.
 
 use crate::base::certificates::Certificates;
-use crate::base::config::NodeConfig;
+use crate::base::config::{NodeConfig, WithoutTls};
 use crate::base::listen_on::{ListenOn, host_of, is_local};
 use crate::state::context::NodeContext;
 use dlog_core::text;
@@ -14,7 +14,7 @@ pub fn issues(context: &NodeContext) -> impl Iterator<Item = NodeTrouble> {
     let (config, catalogue) = (&context.config, context.catalogue());
     let uncertified = context.auth.certificates().and_then(|certificates| uncertified(config, &certificates));
     let all = [alone(config, &catalogue), different_listeners(config, &catalogue), ambiguous(config, &catalogue)];
-    all.into_iter().chain([uncertified, missing_topics(context), sasl_plaintext(config)]).flatten()
+    all.into_iter().chain([uncertified, missing_topics(context)]).flatten()
 }
 
 fn missing_topics(context: &NodeContext) -> Option<NodeTrouble> {
@@ -24,20 +24,6 @@ fn missing_topics(context: &NodeContext) -> Option<NodeTrouble> {
         detail: format!("the topic {} of its --create-topics doesn't exist yet", context.missing_topics().first()?),
         next: "wait; if it persists, the node's log has the cause".into(),
         warning: false,
-    })
-}
-
-fn sasl_plaintext(config: &NodeConfig) -> Option<NodeTrouble> {
-    let address = &config.clients.iter().find(|client| client.is_sasl_plaintext)?.advertise;
-    Some(NodeTrouble {
-        code: "sasl_plaintext".into(),
-        subject: config.name.clone(),
-        detail: format!(
-            "{address} takes SCRAM logins without TLS, so others on that network can read and change records, and \
-             guess weak passwords"
-        ),
-        next: "move its clients to SASL_SSL, which the same port takes, then rename the listener in --listen".into(),
-        warning: true,
     })
 }
 
@@ -53,8 +39,8 @@ fn alone(config: &NodeConfig, catalogue: &Catalogue) -> Option<NodeTrouble> {
 
 /// This is only a warning, because dlog's own clients don't check the host.
 pub fn uncertified(config: &NodeConfig, certificates: &Certificates) -> Option<NodeTrouble> {
-    let hosts =
-        config.clients.iter().filter(|client| !client.is_sasl_plaintext).map(|client| host_of(&client.advertise));
+    let needing_tls = config.clients.iter().filter(|client| client.without_tls == WithoutTls::Refused);
+    let hosts = needing_tls.map(|client| host_of(&client.advertise));
     let lacking = Vec::from_iter(hosts.filter(|host| !certificates.covers(host)));
     let flags = Vec::from_iter(lacking.iter().map(|host| text::flag("--host", host))).join(" ");
     (!lacking.is_empty()).then(|| NodeTrouble {

@@ -8,8 +8,6 @@ use dlog_replication::catalogue::CLIENT_LISTENERS_MAX;
 /// The default of `--listen`.
 const LISTEN: &str = "127.0.0.1:7411";
 
-const SASL_PLAINTEXT: &str = "SASL_PLAINTEXT";
-
 /// One listener as it was given.
 pub(super) struct Pair<'a> {
     pub listen: Address<'a>,
@@ -17,15 +15,9 @@ pub(super) struct Pair<'a> {
 }
 
 impl Pair<'_> {
-    /// Whether `--listen` asks for SCRAM without TLS. The name is removed, since it is refused in every
-    /// other place.
-    pub fn take_sasl_plaintext(&mut self) -> bool {
-        let is_asked = is_named(&self.listen, SASL_PLAINTEXT);
-        if is_asked {
-            self.listen.listener = None;
-            self.advertise = self.advertise.take().map(|address| Address { listener: None, ..address });
-        }
-        is_asked
+    pub fn forget_name(&mut self) {
+        self.listen.listener = None;
+        self.advertise = self.advertise.take().map(|address| Address { listener: None, ..address });
     }
 }
 
@@ -49,10 +41,6 @@ pub(super) fn pair<'a>(listen: Option<&'a [String]>, advertise: Option<&'a [Stri
     ensure!(
         !pairs.iter().any(|pair| is_named(&pair.listen, "CONTROLLER")),
         "--listen has a listener CONTROLLER; leave it out: dlog has no controllers, and its nodes use --peer-listen"
-    );
-    ensure!(
-        pairs.iter().filter(|pair| is_named(&pair.listen, SASL_PLAINTEXT)).count() <= 1,
-        "--listen has {SASL_PLAINTEXT}:// twice; only one listener may take logins without TLS"
     );
     let advertise = addresses(advertise).into_iter().map(|text| Address::parse("--advertise", text));
     let advertise = advertise.collect::<anyhow::Result<Vec<_>>>()?;
@@ -84,7 +72,7 @@ pub(super) fn is_named(address: &Address, name: &str) -> bool {
     address.listener.is_some_and(|own| own.eq_ignore_ascii_case(name))
 }
 
-fn addresses(given: Option<&[String]>) -> Vec<&str> {
+pub(super) fn addresses(given: Option<&[String]>) -> Vec<&str> {
     let lists = given.unwrap_or_default().iter();
     lists.flat_map(|list| list.split(',')).map(str::trim).filter(|address| !address.is_empty()).collect()
 }

@@ -17,7 +17,10 @@ impl ServeArgs {
             ("--join", self.join.is_some()),
             ("--initial-cluster", self.initial_cluster.is_some()),
         ] {
-            ensure!(!is_given, "--dev runs one node without a login, so it can't have {flag}: leave one of them out");
+            ensure!(
+                !is_given,
+                "--dev runs one node, with no logins but those of --dev-users, so it can't have {flag}: leave one of them out"
+            );
         }
         let replicas = self.topic_defaults.as_ref().and_then(|defaults| defaults.replicas);
         ensure!(replicas <= Some(1), "--dev runs one node, so --topic-defaults can't ask for more than one replica");
@@ -28,7 +31,8 @@ impl ServeArgs {
         self.peer_listen = self.peer_listen.take().or_else(|| other_than_taken(PEER_LISTEN));
         self.ops_listen = self.ops_listen.take().or_else(|| other_than_taken(OPS_LISTEN));
         self.shards.get_or_insert(1);
-        for switch in [&mut self.insecure, &mut self.single, &mut self.auto_create_topics] {
+        self.insecure.get_or_insert(self.dev_users.is_none());
+        for switch in [&mut self.single, &mut self.auto_create_topics] {
             switch.get_or_insert(true);
         }
         Ok(())

@@ -58,6 +58,7 @@ impl ServeArgs {
         let folder = path.parent().unwrap_or(Path::new("."));
         let merged = ServeArgs {
             dev: self.dev.or(file.dev),
+            dev_users: self.dev_users.or(file.dev_users),
             create_topics: self.create_topics.or(file.create_topics),
             topic_defaults: self.topic_defaults.or(file.topic_defaults),
             name: self.name.or(file.name),
@@ -77,6 +78,8 @@ impl ServeArgs {
             // Relative to the config file, so that the directory can be copied to another machine.
             certs: self.certs.or(file.certs.map(|dir| folder.join(dir))),
             insecure: self.insecure.or(file.insecure),
+            plain_without_tls: self.plain_without_tls.or(file.plain_without_tls),
+            anonymous_listener: self.anonymous_listener.or(file.anonymous_listener),
             http: self.http.or(file.http),
             http_origins: self.http_origins.or(file.http_origins),
             single: self.single.or(file.single),
@@ -213,7 +216,7 @@ mod tests {
     fn what_is_wrong_is_named() {
         for (text, says) in [
             ("listne = 'a:1'", "there is no setting listne; did you mean listen?"),
-            ("nonsense = 1", "there is no setting nonsense; valid settings are dev, name, data_dir"),
+            ("nonsense = 1", "there is no setting nonsense; valid settings are dev, dev_users, name, data_dir"),
             ("config = 'x'", "there is no setting config"),
             ("shards = 99", "shards is \"99\"; it must be a number from 1 to 64"),
             ("insecure = 'perhaps'", "insecure is \"perhaps\"; it must be true or false"),

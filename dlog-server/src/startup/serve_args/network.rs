@@ -1,7 +1,7 @@
 //! [`Network`]: where a node listens, what it advertises, and where it finds the other nodes.
 
-use super::ServeArgs;
 use super::client_listeners::{is_named, pair, to_listen_on};
+use super::{ServeArgs, without_tls};
 use anyhow::{bail, ensure};
 use dlog_format::addresses::{Address, check_host_port, parse_initial_cluster};
 use dlog_node::base::certificates::Certificates;
@@ -34,7 +34,7 @@ impl Network {
         let initial_cluster =
             args.initial_cluster.as_deref().map(parse_initial_cluster).transpose()?.unwrap_or_default();
         let join = args.join.as_deref().map(parse_join).transpose()?.unwrap_or_default();
-        let pairs = pair(args.listen.as_deref(), args.advertise.as_deref())?;
+        let mut pairs = pair(args.listen.as_deref(), args.advertise.as_deref())?;
         let peer = to_listen_on("--peer-listen", args.peer_listen.as_deref().unwrap_or(PEER_LISTEN))?;
         let ops = to_listen_on("--ops-listen", args.ops_listen.as_deref().unwrap_or(OPS_LISTEN))?;
         check_protocol("--ops-listen", &ops, Err("it has no TLS; write HOST:PORT"))?;
@@ -53,12 +53,8 @@ impl Network {
             node.unless_in_use(check_host_port("an address in --join", address))?;
         }
         let mut clients = Vec::new();
-        for mut pair in pairs {
-            let is_sasl_plaintext = pair.take_sasl_plaintext();
-            ensure!(
-                !is_sasl_plaintext || certificates.is_some(),
-                "--listen has SASL_PLAINTEXT://, but logins need --certs (`dlog cert new`): nodes and admins use TLS"
-            );
+        let kinds = without_tls::of_listeners(args, &mut pairs, certificates.is_some())?;
+        for (pair, without_tls) in pairs.into_iter().zip(kinds) {
             let mut listen = node.listen_on("--listen", &pair.listen)?;
             if args.listen.is_none() {
                 listen = listen.with_both_loopbacks();
@@ -71,7 +67,7 @@ impl Network {
                 listen.set_name(None);
             }
             let advertise = node.advertised("--advertise", pair.advertise, &listen)?;
-            clients.push(ClientListener { listen, advertise, is_sasl_plaintext });
+            clients.push(ClientListener { listen, advertise, without_tls });
         }
         let mut peer_listen = node.listen_on("--peer-listen", &peer)?;
         // A container's own name may be unknown to the other nodes, which version 0.5 gave its address.
@@ -104,7 +100,8 @@ impl Node<'_> {
     fn check_protocol(&self, flag: &str, address: &Address) -> anyhow::Result<()> {
         if self.certificates.is_some() && is_named(address, "PLAINTEXT") {
             tracing::warn!(
-                "{flag} names PLAINTEXT, but with authentication every listener needs a login, and this one TLS"
+                "{flag} names PLAINTEXT, but with authentication it needs a login and TLS, unless \
+                 --anonymous-listener names it"
             );
         }
         check_protocol(flag, address, self.certificates.map(drop).ok_or("it needs --certs (`dlog cert new`)"))

@@ -1,6 +1,7 @@
-//! `dlog serve --dev` and `--create-topics`.
+//! `dlog serve --dev`, with `--create-topics` and `--dev-users`.
 
-use dlog_cluster_tests::{Cluster, Node, NodeOptions, Turn, Verb};
+use dlog_cluster_tests::kafka::{CLOSED, Kafka};
+use dlog_cluster_tests::{Cluster, Node, NodeOptions, Turn, Verb, ports, wait};
 use serde_json::{Value, json};
 
 fn topics(list: Verb) -> Value {
@@ -65,4 +66,50 @@ fn a_command_beside_the_node_needs_no_word_of_its_mapped_port() {
     inside("produce t").stdin("one").ok();
     assert_eq!(inside("consume t").ok().text(), "one\n");
     node.kill();
+}
+
+/// The first answer to a login, which must not come before the node knows its users.
+fn first_login(address: &str, mechanism: &str, password: &str) -> Result<Kafka, String> {
+    wait::until_ok("the node judges logins", wait::LONG, || {
+        let mut kafka = Kafka::try_at(address, None).ok_or("no connection")?;
+        match kafka.log_in(mechanism, "shop", password) {
+            Err(error) if error == CLOSED => Err(error),
+            judged => Ok(judged.map(|_| kafka)),
+        }
+    })
+}
+
+#[test]
+fn users_log_in_from_the_first_moment_and_commands_find_the_admin() {
+    let turn = Turn::take("serve-dev-users");
+    let mut node = Node::new(NodeOptions::new(turn.dir(), "n1"));
+    let (options, open) = (node.options().clone(), format!("127.0.0.1:{}", ports::free()));
+    let (address, listen) = (options.client_address(), format!("OPEN://{open}"));
+    let inside = |line: &str| Verb::new("", line.split_whitespace()).env("DLOG_DATA_DIR", &options.data_dir);
+    for (mechanism, password) in [("PLAIN", "first:s3cret"), ("SCRAM-SHA-512", "second:s3cret")] {
+        let users = format!("mail:other,shop:{password}");
+        node.set_flags(&["--dev", "--dev-users", &users, "--listen", &listen, "--anonymous-listener", "OPEN"]);
+        node.start();
+        let mut kafka = first_login(&address, mechanism, password).expect("the password of this start");
+        node.wait_ready();
+        inside("produce used").stdin("one").ok();
+        inside("cluster health --wait").ok();
+        assert_eq!(kafka.topics().expect("logged in"), ["used"]);
+        assert_eq!(Kafka::try_at(&open, None).and_then(|mut kafka| kafka.topics()).expect("admitted"), ["used"]);
+        assert!(first_login(&address, mechanism, "guess").is_err());
+        assert_eq!(Kafka::to(&node).topics(), None, "without a login");
+        node.kill();
+    }
+    assert!(!node.stderr().contains("s3cret"), "{}", node.stderr());
+    let serve = |options: &NodeOptions, flags: &str| Verb::new("", options.args()).args(flags.split(' ')).run();
+    serve(&options, "--dev").expect_code(12).expect_says(&["set --dev-users again"]);
+    serve(&options, "--dev-users a:b").expect_code(2).expect_says(&["needs --dev"]);
+
+    let mut without_users = Node::new(NodeOptions::new(turn.dir(), "n2"));
+    let options = without_users.options().clone();
+    without_users.set_flags(&["--dev"]);
+    without_users.start();
+    without_users.wait_ready();
+    without_users.kill();
+    serve(&options, "--dev --dev-users a:b").expect_code(12).expect_says(&["has no logins"]);
 }

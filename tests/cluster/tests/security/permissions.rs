@@ -68,7 +68,7 @@ fn each_user_may_do_what_it_was_granted_and_nothing_else() {
 }
 
 /// Writes a record to `t` by Kafka's protocol, and returns the error code.
-fn produce(kafka: &mut Kafka) -> i16 {
+pub(super) fn produce(kafka: &mut Kafka) -> i16 {
     let mut batch = BatchBuilder::new(Codec::None);
     batch.push(&Record::new(TimestampMs(1), "one")).expect("a small record");
     let partition = PartitionProduceData::default().with_records(Some(batch.build().expect("a batch")));
@@ -78,7 +78,7 @@ fn produce(kafka: &mut Kafka) -> i16 {
 }
 
 /// Reads `t` by Kafka's protocol, and returns the error code.
-fn fetch(kafka: &mut Kafka) -> i16 {
+pub(super) fn fetch(kafka: &mut Kafka) -> i16 {
     let partition = FetchPartition::default().with_partition_max_bytes(1 << 20);
     let topic = FetchTopic::default().with_topic(text("t").into()).with_partitions(vec![partition]);
     kafka.ask(12, &FetchRequest::default().with_topics(vec![topic])).responses[0].partitions[0].error_code
