@@ -23,7 +23,8 @@ const IP: &str = "ip";
 /// The quotas that dlog has.
 const PRODUCE: &str = "producer_byte_rate";
 const CONSUME: &str = "consumer_byte_rate";
-/// Kafka's other quotas of a user. Operators such as Strimzi remove them unasked.
+/// Kafka's other quotas of a user. They are accepted without effect, because operators such as Strimzi
+/// send them together with the byte rates.
 const OTHERS: [&str; 2] = ["request_percentage", "controller_mutation_rate"];
 /// How a filter matches: one name, the default entity, or all.
 const EXACT: i8 = 0;
@@ -111,6 +112,9 @@ pub async fn alter(broker: &Broker, request: AlterClientQuotasRequest) -> AlterC
 async fn apply(broker: &Broker, alteration: &Alteration, dry_run: bool) -> Result<(), KafkaError> {
     broker.may(Permission::ADMIN)?;
     let quota = quota_of(alteration)?;
+    if !dry_run {
+        warn_of_others(broker, alteration, &quota.user);
+    }
     let exists = quota.user == EVERY_USER || broker.context().catalogue().access().has_user(&quota.user);
     // Operators remove the quotas of a user that they delete, which must not bring it back.
     if quota.produce.max(quota.consume).is_none_or(|greater| greater == 0 && !exists) {
@@ -122,6 +126,19 @@ async fn apply(broker: &Broker, alteration: &Alteration, dry_run: bool) -> Resul
         ChangeAccessRequest { ensure_users, set_quotas: vec![quota], dry_run, ..ChangeAccessRequest::default() },
     )
     .await
+}
+
+fn warn_of_others(broker: &Broker, alteration: &Alteration, user: &str) {
+    for key in OTHERS {
+        let is_set = alteration.ops.iter().any(|operation| operation.key.as_str() == key && !operation.remove);
+        if is_set && let Some(times) = broker.context().warns(key) {
+            tracing::warn!(
+                user,
+                times,
+                "the quota {key} has no effect, and is not stored: dlog limits only byte rates"
+            );
+        }
+    }
 }
 
 fn quota_of(alteration: &Alteration) -> Result<v1::Quota, KafkaError> {
@@ -137,7 +154,8 @@ fn quota_of(alteration: &Alteration) -> Result<v1::Quota, KafkaError> {
         let rate = match operation.key.as_str() {
             PRODUCE => &mut quota.produce,
             CONSUME => &mut quota.consume,
-            other if operation.remove && OTHERS.contains(&other) => continue,
+            other if OTHERS.contains(&other) && (operation.remove || operation.value > 0.0) => continue,
+            other if OTHERS.contains(&other) => return invalid(format!("{other} must be above 0")),
             _ => return invalid(format!("dlog has only the quotas {PRODUCE} and {CONSUME}")),
         };
         if rate.replace(rate_of(operation)?).is_some() {

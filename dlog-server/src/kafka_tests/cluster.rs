@@ -193,14 +193,21 @@ async fn check_quorum(client: &mut Client) {
 
 async fn check_quotas(client: &mut Client, user: &str) {
     let (produce, consume) = ("producer_byte_rate", "consumer_byte_rate");
+    // Strimzi sends all of a user's quotas in one entry.
+    let mut strimzis = quota("user", Some(user), produce, Some(1000.0));
+    for key in ["request_percentage", "controller_mutation_rate"] {
+        strimzis.entries[0].ops.append(&mut quota("user", Some(user), key, Some(55.5)).entries[0].ops);
+    }
     for (request, error) in [
-        (quota("user", Some(user), produce, Some(1000.0)), 0),
+        (strimzis, 0),
         (quota("user", Some(user), consume, Some(5.0)), 0),
         (quota("user", Some(user), consume, None), 0),
         (quota("user", None, consume, Some(2e9)), 0),
         (quota("user", None, produce, Some(7.0)).with_validate_only(true), 0),
         (quota("user", Some(user), "request_percentage", None), 0),
-        (quota("user", Some(user), "request_percentage", Some(1.0)), 42),
+        (quota("user", Some(user), "request_percentage", Some(1.0)), 0),
+        (quota("user", Some(user), "controller_mutation_rate", Some(-1.0)), 42),
+        (quota("user", Some(user), "no_such_rate", Some(1.0)), 42),
         (quota("user", Some(user), produce, Some(0.0)), 42),
         (quota("user", Some(user), produce, Some(1.5)), 42),
         (quota("user", Some(user), produce, Some(f64::NAN)), 42),

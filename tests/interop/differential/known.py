@@ -446,8 +446,8 @@ SECURITY = [
     ),
     Known(
         "Quotas are byte rates of users.",
-        "They are stored with the users, so they need an admin's login. Client ids and request times have none.",
-        "quotas.refused/(client id|request percentage): 0 -> 42",
+        "They are stored with the users, so they need an admin's login. Client ids have none.",
+        "quotas.refused/client id: 0 -> 42",
         "quotas.without_authentication/alter/*/ErrorCode: 0 -> 31",
     ),
 ]
