@@ -68,7 +68,7 @@ class Pods:
             return
         if "configMap" in volume:
             for name, text in self.objects[f"ConfigMap/{volume['configMap']['name']}"]["data"].items():
-                (target / name).write_text(self.resolve(text).replace('"0.0.0.0:', f'"{address}:'))
+                (target / name).write_text(self.resolve(text).replace("0.0.0.0:", f"{address}:"))
             return
         for source in volume["projected"]["sources"]:
             for item in source["secret"]["items"]:

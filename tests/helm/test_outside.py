@@ -1,6 +1,7 @@
 """Clients outside Kubernetes, declared resources, zones and security contexts. CI runs this file."""
 
 import json
+import os
 import subprocess
 import tempfile
 import unittest
@@ -10,11 +11,19 @@ from balancer import Balancer
 from chart import HelmError, Object, lint, render
 from pods import DEADLINE, DLOG, Pods
 
+OUTSIDE = "kafka.example.com"
 LISTENER: Object = {"name": "external", "port": 9094, "type": "LoadBalancer", "hosts": ["a", "b:443", "c"]}
+WITHOUT_TLS: list[Object] = [
+    {"name": name, "port": port, "type": "ClusterIP", "protocol": protocol, "hosts": [f"127.0.0.1:{i}" for i in "123"]}
+    for name, port, protocol in [("sasl", 9095, "SASL_PLAINTEXT"), ("plain", 9096, "PLAINTEXT")]
+]
 APPLY: Object = {
     "topics": {"orders": {"partitions": 3, "config": {"retention.ms": 604800000, "segment": {"bytes": "1GiB"}}}},
     "queues": {"mailer": {"topics": ["orders"]}},
-    "users": {"shop": {"write": ["orders"], "read": ["orders"], "passwordSecret": {"name": "shop"}}},
+    "users": {
+        "shop": {"write": ["orders"], "read": ["orders"], "passwordSecret": {"name": "shop"}},
+        "ANONYMOUS": {"read": ["orders"]},
+    },
 }
 ALL: Object = {
     "listeners": [LISTENER],
@@ -107,7 +116,17 @@ class Rendering(unittest.TestCase):
             ({"tls.publicSecret": "public", "insecure": True}, "turns TLS off"),
             ({"apply": APPLY, "insecure": True}, "apply.users"),
             ({"apply.topic.orders": {}}, "topic"),
-            ({"apply.users.shop.password": "secret"}, "password"),
+            ({"apply.users.shop.password": "secret"}, "comes from passwordSecret"),
+            ({"apply.users.shop.password-file": "file"}, "comes from passwordSecret"),
+            ({"apply.topics.t.config": {"retention.ms": 2**63 - 1}}, "put it in quotes"),
+            ({"podSecurityContext.enabled": False}, "has no key enabled"),
+            ({"listeners": [{**LISTENER, "hosts": ["a", "b", "c:99999"]}]}, "no valid port"),
+            ({"listeners": [{**LISTENER, "type": "NodePort", "hosts": ["a:1", "b:2", "c:1"]}]}, "of its own"),
+            ({"listeners": [{**LISTENER, "bootstrapNodePort": 31000}]}, "has no bootstrapNodePort"),
+            ({"listeners": [{**LISTENER, "annotationsOf": {"kafka-0": {}}}]}, "a pod like dlog-0"),
+            ({"listeners": [{**LISTENER, "protocol": "PLAINTEXT"}]}, "anonymous_listener: PLAINTEXT"),
+            ({"listeners": [LISTENER], "settings.anonymous_listener": "external"}, "protocol: PLAINTEXT"),
+            ({"listeners": [LISTENER], "settings.plain_without_tls": True}, "protocol: SASL_PLAINTEXT"),
             ({"rackFromZone": True, "settings.rack": "a"}, "rackFromZone"),
             ({"rackFromZone": True, "podSettings.dlog-2.rack": "a"}, "rackFromZone"),
             ({"rackFromZone": True, "extraEnv": [{"name": "DLOG_RACK", "value": "a"}]}, "rackFromZone"),
@@ -149,6 +168,13 @@ def signed_by(ca: Path) -> list[str | Path]:
     return ["-CA", ca / "tls.crt", "-CAkey", ca / "tls.key", "-addext", "basicConstraints=CA:false"]
 
 
+def outside(folder: Path) -> list[str | Path]:
+    """The beginning of a command for which the outside name is loopback. The nodes' certificates have localhost."""
+    (folder / "hosts").write_text(f"127.0.0.1 {OUTSIDE}\n")
+    namespace = ["unshare", "--mount"] + ([] if os.geteuid() == 0 else ["--map-root-user"])
+    return [*namespace, "sh", "-c", 'mount --bind "$0" /etc/hosts && exec "$@"', folder / "hosts"]
+
+
 class Running(unittest.TestCase):
     def create_secrets(self, pods: Pods) -> None:
         folder, certs = pods.folder, pods.folder / "certs"
@@ -156,8 +182,8 @@ class Running(unittest.TestCase):
             DLOG, "cert", "new", certs, "--initial-cluster", ",".join(f"dlog-{i}={pods.host(i)}:7412" for i in range(3))
         )
         pods.secrets = {"dlog-admin": certs, **{f"dlog-tls-{i}": certs / f"dlog-{i}" for i in range(3)}}
-        public = [*signed_by(certificate(folder / "public-ca", "Public")), "-addext", "subjectAltName=DNS:localhost"]
-        pods.secrets["public"] = certificate(folder / "public", "localhost", *public)
+        public = [*signed_by(certificate(folder / "public-ca", "Public")), "-addext", f"subjectAltName=DNS:{OUTSIDE}"]
+        pods.secrets["public"] = certificate(folder / "public", OUTSIDE, *public)
         pods.secrets["users-ca"] = certificate(folder / "users-ca", "Users")
         pods.secrets["shop"] = certificate(folder / "shop", "shop", *signed_by(folder / "users-ca"))
         (folder / "shop/password").write_text("from a Secret\n")
@@ -169,14 +195,18 @@ class Running(unittest.TestCase):
         balancers = {f"dlog-external{end}": Balancer() for end in ["-0", "-1", "-2", ""]}
         for balancer in balancers.values():
             self.addCleanup(balancer.close)
-        *hosts, bootstrap = [f"localhost:{balancer.port}" for balancer in balancers.values()]
-        values = {**ALL, "listeners": [{**LISTENER, "hosts": hosts}], "settings.shards": 1}
+        *hosts, bootstrap = [f"{OUTSIDE}:{balancer.port}" for balancer in balancers.values()]
+        listeners = [{**LISTENER, "hosts": hosts}, *WITHOUT_TLS]
+        values = {**ALL, "listeners": listeners, "settings.shards": 1}
+        values |= {"settings.plain_without_tls": True, "settings.anonymous_listener": "PLAINTEXT"}
         pods = Pods(folder, render(values))
         self.addCleanup(pods.kill_all)
         self.create_secrets(pods)
         pods.zones = {f"dlog-{i}": f"zone-{i}" for i in range(3)}
         for ordinal in range(3):
             pods.start(ordinal)
+        for ordinal in range(3):
+            pods.wait_for(ordinal, "livenessProbe")
         for service, balancer in balancers.items():
             balancer.target = pods.behind(service)
 
@@ -193,7 +223,8 @@ class Running(unittest.TestCase):
         settings = ["security.protocol=SASL_SSL", f"ssl.ca.location={folder}/public-ca/ca.crt"]
         settings += ["sasl.mechanism=SCRAM-SHA-512", "sasl.username=shop", "sasl.password=from a Secret"]
         settings += ["broker.address.family=v4", "ssl.endpoint.identification.algorithm=https"]
-        kcat = ["kcat", "-b", bootstrap, "-m", "60", "-t", "orders", *(f"-X{setting}" for setting in settings)]
+        kcat = [*outside(folder), "kcat", "-b", bootstrap, "-m", "60", "-t", "orders"]
+        kcat += [f"-X{setting}" for setting in settings]
         brokers = json.loads(run(*kcat, "-L", "-J"))["brokers"]
         self.assertEqual(sorted(broker["name"] for broker in brokers), sorted(hosts))
         for partition in "012":
@@ -206,6 +237,12 @@ class Running(unittest.TestCase):
         settings += ["ssl.endpoint.identification.algorithm=none"]
         inside = run("kcat", "-b", f"{pods.address(0)}:7411", "-m", "60", "-L", *(f"-X{each}" for each in settings))
         self.assertIn('topic "orders"', inside)
+
+        settings = ["security.protocol=SASL_PLAINTEXT", "sasl.mechanism=PLAIN", "sasl.username=shop"]
+        for service, flags in [("dlog-sasl-0", [*settings, "sasl.password=from a Secret"]), ("dlog-plain-0", [])]:
+            host, port = pods.behind(service)
+            listed = run("kcat", "-b", f"{host}:{port}", "-m", "60", "-L", *(f"-X{flag}" for flag in flags))
+            self.assertIn('topic "orders"', listed)
 
         pods.objects = render({**values, "apply": {"topics": {"orders": {"partitions": 4}}}})
         ran = pods.run_job("dlog-apply")

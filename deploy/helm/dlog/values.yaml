@@ -41,6 +41,8 @@ listeners: []
 #    type: LoadBalancer
 #    # For each pod in order, HOST or HOST:PORT as clients reach it. With NodePort, PORT is its node port.
 #    hosts: [dlog-0.example.com, dlog-1.example.com, dlog-2.example.com]
+#    # Optional: SASL_PLAINTEXT or PLAINTEXT for Kafka's clients without TLS. Every listener takes TLS.
+#    protocol: SASL_SSL
 #    # Optional: annotations of all Services, and of single ones by `bootstrap` or a pod's name.
 #    annotations: {}
 #    annotationsOf: {}

@@ -96,6 +96,8 @@ values. 7411 is the user of deploy/Dockerfile.
 {{- range $key, $value := last . }}
 {{- if kindIs "map" $value }}
 {{- include "dlog.toml" (list (print $prefix (toRawJson $key) ".") $value) }}
+{{- else if and (kindIs "float64" $value) (gt $value 9007199254740991.0) }}
+{{- fail (printf "apply: Helm rounds a number as large as that of %s, so put it in quotes" $key) }}
 {{- else }}
 {{ $prefix }}{{ toRawJson $key }} = {{ toRawJson $value }}
 {{- end }}

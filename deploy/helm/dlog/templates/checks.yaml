@@ -36,6 +36,32 @@
 {{- fail "listeners can't be combined with listen or advertise in settings, podSettings or extraEnv" }}
 {{- end }}
 
+{{- range $key := list "podSecurityContext" "containerSecurityContext" }}
+{{- if hasKey (get $.Values $key | default dict) "enabled" }}
+{{- fail (printf "%s has no key enabled: to leave a key to OpenShift, set it to \"\"" $key) }}
+{{- end }}
+{{- end }}
+{{- range $user, $object := (.Values.apply).users }}
+{{- range $key := without (keys $object) "passwordSecret" }}
+{{- if hasPrefix "password" $key }}
+{{- fail (printf "apply.users.%s has %s: a password comes from passwordSecret" $user $key) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- /* A node would refuse to start with one of these flags, unless it has such a listener. */}}
+{{- $protocols := list }}
+{{- range .Values.listeners }}
+{{- $protocols = append $protocols .protocol }}
+{{- end }}
+{{- if and .Values.settings.plain_without_tls (not (has "SASL_PLAINTEXT" $protocols)) }}
+{{- fail "settings.plain_without_tls needs one of listeners with protocol: SASL_PLAINTEXT" }}
+{{- end }}
+{{- if ne (.Values.settings.anonymous_listener | default "" | toString) (ternary "PLAINTEXT" "" (has "PLAINTEXT" $protocols)) }}
+{{- fail "a listener without a login needs both its protocol: PLAINTEXT, and settings.anonymous_listener: PLAINTEXT" }}
+{{- end }}
+
+{{- $nodePorts := list }}
 {{- $names := list "client" "peer" "ops" "nodes" "sql" }}
 {{- $ports := list 7411 7412 7413 }}
 {{- range $listener := .Values.listeners }}
@@ -53,6 +79,21 @@
 {{- if lt (len .hosts) (int $.Values.replicas) }}
 {{- fail (printf "listeners: %s has %d hosts, and needs one for each of %d pods" .name (len .hosts) (int $.Values.replicas)) }}
 {{- end }}
+{{- $kinds := dict "bootstrapNodePort" (list "NodePort") "externalTrafficPolicy" (list "NodePort" "LoadBalancer") }}
+{{- $kinds = merge $kinds (dict "loadBalancerClass" (list "LoadBalancer") "loadBalancerSourceRanges" (list "LoadBalancer")) }}
+{{- range $key, $types := $kinds }}
+{{- if and (get $listener $key) (not (has $listener.type $types)) }}
+{{- fail (printf "listeners: %s is of type %s, which has no %s" $listener.name $listener.type $key) }}
+{{- end }}
+{{- end }}
+{{- range $key := keys (.annotationsOf | default dict) }}
+{{- if not (regexMatch (printf "^(bootstrap|%s-[0-9]+)$" $name) $key) }}
+{{- fail (printf "listeners: annotationsOf has %s, which is neither bootstrap nor a pod like %s-0" $key $name) }}
+{{- end }}
+{{- end }}
+{{- with .bootstrapNodePort }}
+{{- $nodePorts = append $nodePorts (int .) }}
+{{- end }}
 {{- $addresses := list }}
 {{- range $host := .hosts }}
 {{- if and (eq $listener.type "NodePort") (not (regexMatch ":[0-9]+$" $host)) }}
@@ -63,5 +104,15 @@
 {{- fail (printf "listeners: %s has %s twice, and each pod needs an address of its own" $listener.name $address) }}
 {{- end }}
 {{- $addresses = append $addresses $address }}
+{{- $port := splitList ":" $address | last | int }}
+{{- if gt $port 65535 }}
+{{- fail (printf "listeners: %s has no valid port" $address) }}
 {{- end }}
+{{- if eq $listener.type "NodePort" }}
+{{- $nodePorts = append $nodePorts $port }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- if ne (len $nodePorts) (len (uniq $nodePorts)) }}
+{{- fail (printf "listeners: each Service needs a node port of its own, and they have %v" $nodePorts) }}
 {{- end }}

@@ -40,7 +40,8 @@ data:
     {{- $listen := list (printf "%s:7411" $.Values.listenAddress) }}
     {{- $advertise := list (printf "%s.%s:7411" $pod $domain) }}
     {{- range . }}
-    {{- $listen = append $listen (printf "%s:%d" $.Values.listenAddress (int .port)) }}
+    {{- $protocol := ternary (printf "%s://" .protocol) "" (has .protocol (list "SASL_PLAINTEXT" "PLAINTEXT")) }}
+    {{- $listen = append $listen (printf "%s%s:%d" $protocol $.Values.listenAddress (int .port)) }}
     {{- /* checks.yaml refuses too few hosts. */}}
     {{- if lt $i (len .hosts) }}
     {{- $advertise = append $advertise (include "dlog.publicAddress" (list . (index .hosts $i))) }}

@@ -33,7 +33,7 @@ spec:
         {{- with .Values.listeners }}
         {{- $addresses := list }}
         {{- range . }}
-        {{- $addresses = append $addresses (list .port .hosts) }}
+        {{- $addresses = append $addresses (list .port .hosts .protocol) }}
         {{- end }}
         checksum/listeners: {{ toJson $addresses | sha256sum | quote }}
         {{- end }}
