@@ -3,7 +3,7 @@
 pub(super) mod alter;
 mod compact;
 mod finished;
-mod replicas;
+pub(super) mod replicas;
 pub(super) mod tables;
 mod trim;
 

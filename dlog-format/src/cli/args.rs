@@ -10,7 +10,7 @@ use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::transaction::TRANSACTIONAL_ID_BYTES_MAX;
 use std::path::PathBuf;
 use std::sync::Once;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 const SERVER_DEFAULT: &str = "127.0.0.1:7411";
 pub const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
@@ -18,6 +18,8 @@ pub const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
 pub const WAIT_DEFAULT: Duration = Duration::from_secs(600);
 /// After this time without an answer, the command prints what it is waiting for.
 const REPORT_AFTER: Duration = Duration::from_secs(1);
+/// How often a command looks for the login of a development broker that is starting.
+const LOGIN_INTERVAL: Duration = Duration::from_millis(20);
 /// The longest `--timeout`, which is how long a server keeps a request.
 const TIMEOUT_MAX: Duration = Duration::from_secs(600);
 
@@ -63,6 +65,19 @@ impl ClientArgs {
         self.login.clone().or_else(of_local_node).as_deref().map(login_file::read).transpose()
     }
 
+    /// A script may start a development broker and a command at once. Without the login, that command
+    /// would be refused for good.
+    async fn wait_for_local_login(&self, timeout: Duration) {
+        let began = Instant::now();
+        while self.login.is_none()
+            && self.server.is_none()
+            && LocalNode::lacks_admin_login()
+            && began.elapsed() < timeout
+        {
+            tokio::time::sleep(LOGIN_INTERVAL).await;
+        }
+    }
+
     /// The time limit of one request.
     pub fn timeout(&self) -> Duration {
         self.timeout.unwrap_or(TIMEOUT_DEFAULT)
@@ -89,6 +104,7 @@ impl ClientArgs {
         failure: &str,
         request: impl FnOnce(Client) -> F,
     ) -> anyhow::Result<T> {
+        self.wait_for_local_login(timeout).await;
         let login = self.login()?;
         let of_login = login.as_ref().filter(|login| self.server.is_none() && !login.servers().is_empty());
         let asked = of_login.map_or_else(|| self.servers(), |login| login.servers().to_vec());

@@ -43,6 +43,12 @@ impl LocalNode {
         (dir.join(DEV_FILE).exists() && login.exists()).then_some(login)
     }
 
+    /// Whether the variables show such a node, which hasn't written that login yet.
+    pub fn lacks_admin_login() -> bool {
+        let is_set = |name| std::env::var_os(name).is_some_and(|value| !value.is_empty());
+        is_dev() && is_set("DLOG_DEV_USERS") && is_set("DLOG_DATA_DIR") && LocalNode::admin_login().is_none()
+    }
+
     fn of(listen: &str, advertise: &str) -> Option<LocalNode> {
         let listeners = listen.split(',').filter_map(Address::split).filter(|address| address.port > 0);
         // Version 0.5 always asked the default port, so a listener there stays the first choice.

@@ -4,7 +4,7 @@ use super::difference::{Difference, setting};
 use super::file::Entry;
 use super::topics::Topic;
 use crate::queue;
-use anyhow::Context;
+use anyhow::{Context, bail};
 use dlog_client::queue::{QueueDescription, QueueSettings};
 use dlog_client::{Client, Error, ErrorCode, Isolation};
 use dlog_core::TopicName;
@@ -75,6 +75,10 @@ impl Queue {
         let named = Vec::from_iter(self.topics.iter().map(TopicName::as_str));
         let added = Vec::from_iter(named.iter().copied().filter(|topic| !present.iter().any(|own| own == topic)));
         let dead_letter = self.settings.dead_letter.as_deref().filter(|topic| !topic.is_empty());
+        let kept = self.settings.dead_letter.as_ref().or(found.as_ref().and_then(|found| found.dead_letter.as_ref()));
+        if let Some(topic) = kept.filter(|topic| named.contains(&topic.as_str()) || present.contains(topic)) {
+            bail!("{}: {topic} can't be both a topic of the queue and its dead-letter topic", cannot());
+        }
         for topic in added.iter().copied().chain(dead_letter) {
             if !declared.iter().any(|declared| declared.name.as_str() == topic) {
                 admin.topic_id(topic).await.with_context(cannot)?;

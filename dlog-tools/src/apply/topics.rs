@@ -4,6 +4,7 @@
 use super::difference::{Difference, setting};
 use super::file::{Entry, number};
 use crate::queue_losses::Queues;
+use crate::topic::replicas::risk;
 use crate::topic::{alter, tables};
 use anyhow::Context;
 use dlog_client::v1::{TopicDescription, TopicSummary};
@@ -140,6 +141,9 @@ impl Topic {
             if plan.before != count {
                 details.push(setting("replicas", &count.to_string(), Some(&plan.before.to_string())));
                 replicas = Some(count);
+            }
+            if let Some(risk) = risk(count).filter(|_| count < plan.before) {
+                out::note(format!("warning: topic {name} loses replicas: {risk}"));
             }
             after = plan.config;
         } else if !self.config.is_empty() {

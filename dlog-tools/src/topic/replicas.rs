@@ -29,12 +29,19 @@ pub fn report(name: &str, replicas: u32, plan: &ChangeReplicasResponse, dry_run:
     } else {
         out::note(format!("altered topic {name}: it gets {change}"));
     }
-    match replicas {
-        1 => out::note("with 1 replica, a partition stops with its node, and is lost with that node's disk"),
-        2 => out::note("with 2 replicas, a partition stops when either of its nodes does; 3 survive a failure"),
-        _ => {}
+    if let Some(risk) = risk(replicas) {
+        out::note(risk);
     }
     Ok(())
+}
+
+/// What a failure does to a partition with so few replicas.
+pub fn risk(replicas: u32) -> Option<&'static str> {
+    match replicas {
+        1 => Some("with 1 replica, a partition stops with its node, and is lost with that node's disk"),
+        2 => Some("with 2 replicas, a partition stops when either of its nodes does; 3 survive a failure"),
+        _ => None,
+    }
 }
 
 /// Waits until every partition of these topics has this many replicas.

@@ -147,6 +147,11 @@ fn a_mistake_or_a_missing_yes_changes_nothing() {
         ("[topics.new.config]\nretention.ms = '1w'\nsegment.ms = 'soon'", 1, "line 4: can't apply topic new"),
         ("[topics.new]\nreplicas = 3", 1, "line 2: can't apply topic new"),
         ("[queues.q]\ntopics = 'missing'", 1, "missing"),
+        (
+            "[queues.q]\ntopics = 'orders'\ndead_letter = 'orders'",
+            1,
+            "line 2: can't apply queue q: orders can't be both",
+        ),
         ("[queues.readers]\ntopics = 'orders'", 1, "`dlog queue create` turns a group"),
         ("[users.'a*']", 1, "no name for a user"),
     ] {
@@ -163,6 +168,9 @@ fn a_mistake_or_a_missing_yes_changes_nothing() {
             if planned.code == Some(0) { Ok(()) } else { Err(planned.to_string()) }
         });
     }
+
+    let fewer = apply(&cluster, "[topics.orders]\nreplicas = 1\nconfig.min.insync.replicas = 1").args(["--dry-run"]);
+    fewer.run().expect_code(5).expect_says(&["warning: topic orders loses replicas"]);
 
     // A team's login may declare its own topics, and no users.
     let login = turn.dir().join("team.login");

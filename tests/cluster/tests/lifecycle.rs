@@ -124,6 +124,7 @@ const READERS: &[(&str, Action)] = &[
     ("restore", backup::restore),
     ("mirror", mirror::copy),
     ("logins", logins::each_way),
+    ("apply", logins::declared_user),
 ];
 
 /// What a life that begins with the last release does until its upgrade.

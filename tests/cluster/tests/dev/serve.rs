@@ -89,11 +89,14 @@ fn users_log_in_from_the_first_moment_and_commands_find_the_admin() {
     for (mechanism, password) in [("PLAIN", "first:s3cret"), ("SCRAM-SHA-512", "second:s3cret")] {
         let users = format!("mail:other,shop:{password}");
         node.set_flags(&["--dev", "--dev-users", &users, "--listen", &listen, "--anonymous-listener", "OPEN"]);
+        // This command may begin before the node has written the admin's login.
+        let early = inside("cluster health --wait").env("DLOG_DEV", "true").env("DLOG_DEV_USERS", &users);
+        let early = std::thread::spawn(move || early.run());
         node.start();
         let mut kafka = first_login(&address, mechanism, password).expect("the password of this start");
         node.wait_ready();
         inside("produce used").stdin("one").ok();
-        inside("cluster health --wait").ok();
+        early.join().expect("no panic").expect_code(0);
         assert_eq!(kafka.topics().expect("logged in"), ["used"]);
         assert_eq!(Kafka::try_at(&open, None).and_then(|mut kafka| kafka.topics()).expect("admitted"), ["used"]);
         assert!(first_login(&address, mechanism, "guess").is_err());

@@ -54,3 +54,22 @@ pub fn each_way(life: &mut Life) {
         .ask("GET /v1/topics", &format!("Authorization: Bearer {jwt}\r\n"), "")
         .json(200);
 }
+
+/// `dlog apply` makes a user once, and from then on finds no difference.
+pub fn declared_user(life: &mut Life) {
+    let Some(by_token) = life.user_login() else { return };
+    let (node, anonymous) = (life.some_node(), Login::new(by_token.ca(), None).ok());
+    let file = life.dir.join("declared.toml");
+    let apply = |flags: &str| life.admin(&format!("apply {flags} --timeout 60s")).args([&file]);
+    if !file.exists() {
+        let text = "[users.declared]\nread = ['*']\nconsume = '1GiB'\npassword_env = 'PASSWORD'\n";
+        std::fs::write(&file, text).expect("our own folder");
+        apply("").env("PASSWORD", PASSWORD).ok();
+    }
+    wait::until_ok("the declared user logs in, and is as declared", wait::LONG, || {
+        let mut kafka = Kafka::with_login(&life.cluster().nodes[node], anonymous.as_ref());
+        kafka.log_in("SCRAM-SHA-512", "declared", PASSWORD)?;
+        let planned = apply("--dry-run").run();
+        if planned.code == Some(0) { Ok(()) } else { Err(planned.to_string()) }
+    });
+}
