@@ -51,7 +51,7 @@ pub fn differences(
             let (other, number) = (catalogue.node_name(*other), position + 1);
             let detail = format!("its listener {number} lacks the {flag} of {other}, so it refuses those clients");
             let next = "give every node the same flag, for the same position in --listen";
-            warnings.push((*node, Reason::new("logins_differ", &catalogue.node_name(*node), &detail, next)));
+            warnings.push((*node, Reason::new("logins_differ", catalogue.node_name(*node), &detail, next)));
         }
     }
     warnings

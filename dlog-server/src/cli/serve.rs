@@ -28,7 +28,7 @@ pub fn run(args: ServeArgs) -> anyhow::Result<Exit> {
 fn serve(args: ServeArgs) -> anyhow::Result<Exit> {
     let config = args.into_config().map_err(|error| match error.is::<StartError>() {
         true => error,
-        false => ExitError::usage(format!("{error:#}")).into(),
+        false => ExitError::usage(format!("{error:#}")),
     })?;
     let threads = socket_threads().min(config.node.memory.socket_threads_max());
     dlog_node::base::limits::check_threads(config.node.shards, threads)?;
