@@ -1,16 +1,19 @@
 """One run of a scenario against one cluster."""
 
+import time
 from collections.abc import Callable
 from typing import NamedTuple
 from uuid import UUID
 
-from . import build
+from . import batches, build
 from .normal import Normaliser
 from .servers import ADMIN
 from .wire import CLOSED, request, until
 
 # After these, Kafka's brokers need a moment to follow their controller.
 CHANGES = ("Create", "Alter", "IncrementalAlter", "DeleteTopics", "DeleteAcls", "ElectLeaders")
+# In seconds.
+REFETCH_PAUSES = (0.01, 0.05, 0.2)
 
 
 class Scenario(NamedTuple):
@@ -69,6 +72,19 @@ def may_have_changed_metadata(request, answer):
     return request.api.startswith(CHANGES) and not is_dry and 0 in error_codes(answer)
 
 
+def ends_early(request, answer):
+    """Whether a Fetch without a session has got some records, but not all that its answer tells of."""
+    if request.api != "Fetch" or "SessionEpoch" in request.fields or answer == CLOSED or answer.get("ThrottleTimeMs"):
+        return False
+    end = "LastStableOffset" if request.fields.get("IsolationLevel") else "HighWatermark"
+    for topic in answer["Responses"]:
+        for partition in topic["Partitions"]:
+            got = batches.decode(partition["Records"] or b"")
+            if got and got[-1]["BaseOffset"] + got[-1]["LastOffsetDelta"] + 1 < partition[end]:
+                return True
+    return False
+
+
 class Session:
     """`check` records an answer for the comparison; `must` and `ask` only prepare or look."""
 
@@ -118,7 +134,15 @@ class Session:
 
     def check(self, case, request, view=None):
         """Compares the answer, or what `view` makes of it."""
-        return self.record(case, request, self.ask(request), view)
+        answer = self.ask(request)
+        # Any answer may end early, and dlog's does while the next batch moves from memory to its segment.
+        # One that a limit has cut stays as it is.
+        for pause in REFETCH_PAUSES:
+            if not ends_early(request, answer):
+                break
+            time.sleep(pause)
+            answer = self.ask(request)
+        return self.record(case, request, answer, view)
 
     def start(self, request):
         """Sends a request whose answer may wait. Returns a function that checks it, given a case."""
