@@ -95,6 +95,9 @@ mutants! {
     NextBeforeRun "next-before-run" "A queue's next offset is written before the jobs that it passes."
     SettlementOfAnyHolder "settlement-of-any-holder" "A job can be settled with the receipt of an earlier lock."
     FinishedBeforeCopy "finished-before-copy" "A dead job is finished before the dead-letter topic has it."
+    LetterSentUnclaimed "letter-sent-unclaimed" "A retry sends a dead letter whose claim was refused."
+    UnsentLetterSettled "unsent-letter-settled" "A retry settles a dead letter whose job was not acknowledged."
+
     // Membership.
     LearnerCounted "learner-counted" "What learners hold counts for acks as if they voted."
     ChangesBelowState "changes-below-state" "Changes of membership are applied once more by who has them already, from a snapshot or a start."

@@ -3,6 +3,11 @@
 
 use std::borrow::Cow;
 
+/// The first bytes of a value. Text is cut between two characters, so that it stays text.
+pub fn cut(value: &bytes::Bytes, most: usize) -> bytes::Bytes {
+    value.slice(..str::from_utf8(value).map_or(most.min(value.len()), |text| text.floor_char_boundary(most)))
+}
+
 /// Whether a character can move the cursor, break a line, reorder text or hide in it. The two
 /// joiners (U+200C, U+200D) aren't included, since ordinary Persian and emoji need them.
 fn is_unprintable(c: char) -> bool {

@@ -5,7 +5,6 @@ pub mod base64;
 pub mod cli;
 pub mod deletion;
 pub mod exit;
-pub mod jobs;
 pub mod out;
 pub mod racks;
 pub mod records;

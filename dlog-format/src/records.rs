@@ -13,8 +13,3 @@ pub mod report;
 pub mod seeking;
 pub mod text;
 pub mod time;
-
-/// The first bytes of a value. Text is cut between two characters, so that it stays text.
-pub fn cut(value: &bytes::Bytes, most: usize) -> bytes::Bytes {
-    value.slice(..str::from_utf8(value).map_or(most.min(value.len()), |text| text.floor_char_boundary(most)))
-}

@@ -14,7 +14,7 @@ use dlog_format::show::group::{GroupJson, GroupSummaryJson};
 use dlog_format::show::node::{NodeJson, describe_one};
 use dlog_format::show::racks::{self, RacksJson};
 use dlog_format::show::series::SeriesJson;
-use dlog_format::{jobs, units};
+use dlog_format::units;
 use serde::Serialize;
 use std::cmp::Reverse;
 use utoipa::ToSchema;
@@ -160,7 +160,7 @@ pub async fn groups(mut call: Call) -> HttpResult {
         Some(topic) => call.admin().list_groups_of(&topic).await?,
         None => call.admin().list_groups().await?,
     };
-    let mut groups = jobs::without_bookkeeping(&call.admin(), groups).await;
+    let mut groups = dlog_jobs::without_bookkeeping(&call.admin(), groups).await;
     let total = listing.select(&mut groups, |group| &group.group);
     if sort == "lag" {
         groups.sort_by_key(|group| Reverse(group.lag_records));
@@ -186,6 +186,6 @@ pub async fn group(mut call: Call) -> HttpResult {
 pub async fn delete_group(mut call: Call) -> HttpResult {
     let name = call.name_in_path_or_query("group")?;
     call.end_without_body("its parameters after a ?").await?;
-    jobs::delete_group(&call.admin(), &name, Vec::new()).await?;
+    dlog_jobs::delete_group(&call.admin(), &name, Vec::new()).await?;
     Ok(HttpResponse::empty())
 }

@@ -9,7 +9,7 @@ use dlog_core::Offset;
 use dlog_core::batch::{BatchError, BatchHeader, OffsetRecord, Undecodable, decode_records};
 use dlog_core::error::ErrorCode;
 use dlog_core::limits::MIB;
-use dlog_format::records::cut;
+use dlog_core::text::cut;
 use dlog_format::records::format::{RecordJson, RecordView};
 use std::collections::VecDeque;
 use std::ops::Range;

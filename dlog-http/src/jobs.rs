@@ -6,8 +6,8 @@ use super::routes::Call;
 use super::topics::parsed_within;
 use dlog_client::v1::JobState;
 use dlog_core::limits::{KIB, MIB};
-use dlog_format::jobs::{self, Change, Jobs, Known, Plan, Report};
-use dlog_format::show::queue::ListedJobJson;
+use dlog_format::show::queue::{ListedJobJson, ReportJson};
+use dlog_jobs::{Change, Jobs, Known, Plan, Report};
 use serde::{Deserialize, Serialize};
 use std::time::Instant;
 use utoipa::ToSchema;
@@ -32,7 +32,7 @@ pub struct JobListJson<'a> {
 #[derive(Serialize)]
 struct PlannedReportJson {
     #[serde(flatten)]
-    report: Report,
+    report: ReportJson,
     plan: String,
 }
 
@@ -74,7 +74,7 @@ pub async fn discard(call: Call) -> HttpResult {
 
 async fn change(mut call: Call, discards: bool, overwrites: bool) -> HttpResult {
     let queue = call.name_in_path_or_query("queue")?;
-    let chosen: Result<Vec<_>, _> = call.query.all("job").iter().map(|text| jobs::place(text)).collect();
+    let chosen: Result<Vec<_>, _> = call.query.all("job").iter().map(|text| dlog_jobs::place(text)).collect();
     let chosen = chosen.map_err(|why| Problem::invalid(format!("job: {why}")))?;
     let (is_all, is_dry_run) = (call.query.switch("all")?, call.query.switch("dry_run")?);
     let is_planned = call.query.switch("planned")?;
@@ -99,9 +99,12 @@ async fn change(mut call: Call, discards: bool, overwrites: bool) -> HttpResult 
         Err(error) if report.count() == 0 || (is_planned && is_dry_run) => return Err(error.into()),
         Err(error) => report.problems.push(error.to_string()),
         Ok(plan) if is_planned && is_dry_run => {
-            return Ok(HttpResponse::json(&PlannedReportJson { report, plan: plan.to_string() }));
+            return Ok(HttpResponse::json(&PlannedReportJson {
+                report: ReportJson::new(report),
+                plan: plan.to_string(),
+            }));
         }
         Ok(_) => {}
     }
-    Ok(HttpResponse::json(&report))
+    Ok(HttpResponse::json(&ReportJson::new(report)))
 }

@@ -10,7 +10,7 @@ use dlog_core::limits::KIB;
 use dlog_core::queue::{JOBS_MAX, KIND, WAIT_MAX};
 use dlog_format::records::range;
 use dlog_format::show::queue::{JobJson, QueueJson, ResultsJson};
-use dlog_format::{jobs, units};
+use dlog_format::units;
 use futures_util::future::join_all;
 use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::BTreeMap;
@@ -107,7 +107,7 @@ pub struct ReceiptsJson {
 
 pub async fn list(mut call: Call) -> HttpResult {
     let (listing, admin) = (Listing::take(&mut call.query, &["name"])?, call.admin());
-    let mut groups = jobs::without_bookkeeping(&admin, admin.list_groups().await?).await;
+    let mut groups = dlog_jobs::without_bookkeeping(&admin, admin.list_groups().await?).await;
     groups.retain(|group| group.kind == KIND);
     let mut total = listing.select(&mut groups, |group| &group.group);
     groups.truncate(listing.limit as usize);

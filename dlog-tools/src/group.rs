@@ -110,7 +110,7 @@ pub(super) fn run_for(command: GroupCommand, kind: Kind) -> anyhow::Result<Exit>
 async fn list(args: ShowArgs, kind: Kind) -> anyhow::Result<Exit> {
     let client = args.client.connect().await?;
     let groups = client.admin().list_groups().await.with_context(|| format!("can't list the {}s", kind.word()))?;
-    let mut groups = dlog_format::jobs::without_bookkeeping(&client.admin(), groups).await;
+    let mut groups = dlog_jobs::without_bookkeeping(&client.admin(), groups).await;
     groups.retain(|group| kind == Kind::Any || group.kind == dlog_core::queue::KIND);
     let (mut json, mut rows) = (show::group::list_json(&groups), show::group::list_rows(&groups));
     let mut headings = show::group::LIST_HEADINGS.to_vec();
@@ -190,7 +190,7 @@ async fn delete_one(
             return Err(confirm::outdated(&format!("{shown} has got more jobs")));
         }
     }
-    let deleted = dlog_format::jobs::delete_group(&client.admin(), group, topics.to_vec()).await;
+    let deleted = dlog_jobs::delete_group(&client.admin(), group, topics.to_vec()).await;
     let positions = deleted.with_context(|| format!("can't delete {shown}"))?;
     out::note(match topics {
         [] => format!("deleted {shown} with {positions} committed offsets{losses}"),

@@ -251,7 +251,7 @@ fn change(args: &ChangeArgs, mode: v1::QueueMode) -> anyhow::Result<Exit> {
 /// Warns of the settings by which a queue's topics lose its jobs or dead letters.
 pub(super) async fn warn_of_topics(admin: &Admin, queue: &str, topics: &[&str], dead_letter: Option<&str>) {
     for topic in topics {
-        if admin.describe_topic(topic).await.is_ok_and(|it| dlog_format::jobs::compacts(&it.config)) {
+        if admin.describe_topic(topic).await.is_ok_and(|it| dlog_jobs::compacts(&it.config)) {
             out::note(queue_losses::of_replaced_jobs(queue, topic));
         }
     }

@@ -5,7 +5,7 @@ use dlog_client::queue::{JobCounts, QueueDescription};
 use dlog_client::v1::{JobRange, JobState};
 use dlog_client::{Admin, Client, Error, ErrorCode};
 use dlog_core::text::escape;
-use dlog_format::jobs::{self, Jobs};
+use dlog_jobs::Jobs;
 use futures_util::future::join_all;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -30,7 +30,7 @@ struct Unknown {
 impl Queues {
     pub async fn find(client: &Client) -> Queues {
         let admin = &client.admin();
-        let list = async { Ok(jobs::without_bookkeeping(admin, admin.list_groups().await?).await) };
+        let list = async { Ok(dlog_jobs::without_bookkeeping(admin, admin.list_groups().await?).await) };
         let mut groups = match in_time(list).await {
             Ok(groups) => groups,
             Err(why) => return Queues(vec![Err(Unknown { who: "a queue".into(), why })]),
@@ -184,7 +184,7 @@ pub fn has_letters_in(queue: &QueueDescription, topic: &str) -> bool {
 
 /// The partitions and offsets of a queue's letters in a topic that are not settled.
 pub async fn waiting_letters(client: &Client, queue: &str, topic: &str) -> Result<Vec<(u32, u64)>, Error> {
-    let mut known = jobs::Known::find(&client.admin(), queue, JobState::Dead, u64::MAX).await?;
+    let mut known = dlog_jobs::Known::find(&client.admin(), queue, JobState::Dead, u64::MAX).await?;
     known.jobs.clear();
     // The letters of dying jobs are needed too.
     known.unread.append(&mut known.empty_tails);

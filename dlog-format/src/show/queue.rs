@@ -1,13 +1,14 @@
 //! Shows queues and their jobs as text and as JSON.
 
-use crate::jobs::Job;
 use crate::records::format::{RecordJson, RecordView};
 use crate::show::table;
 use crate::units::show_duration;
 use dlog_client::Isolation;
 use dlog_client::queue::{JobCounts, QueueDescription, QueuePartition, Settled, TakenJob};
 use dlog_core::text::escape;
+use dlog_jobs::{Job, Report};
 use serde::Serialize;
+use std::collections::BTreeSet;
 use std::time::Duration;
 use utoipa::ToSchema;
 
@@ -150,6 +151,31 @@ impl<'a> ListedJobJson<'a> {
             }),
             record: record.as_ref().map(|record| RecordJson::new(&view(record), *value_bytes)),
         }
+    }
+}
+
+/// What was done, or in a dry run would be
+#[derive(Serialize, ToSchema)]
+#[schema(as = DeadJobsReport)]
+pub struct ReportJson {
+    dry_run: bool,
+    /// Retried for this queue alone
+    in_place: u64,
+    /// Written to their topics again, from their letters
+    from_letters: u64,
+    discarded: u64,
+    /// The other groups and queues of those topics, which get these jobs again
+    other_readers: BTreeSet<String>,
+    /// Why some jobs were left as they are; empty if none was
+    problems: Vec<String>,
+    /// Whether it has stopped early; the same request goes on
+    interrupted: bool,
+}
+
+impl ReportJson {
+    pub fn new(report: Report) -> Self {
+        let Report { dry_run, in_place, from_letters, discarded, other_readers, problems, interrupted } = report;
+        ReportJson { dry_run, in_place, from_letters, discarded, other_readers, problems, interrupted }
     }
 }
 

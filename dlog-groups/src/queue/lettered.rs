@@ -103,11 +103,14 @@ impl Queue {
 
     /// A caller names the job if it knows that only from the letter. The job may be dying, or be
     /// remembered by now, and must then be retried in place.
-    fn may_claim(&self, LetterRange { letters, jobs, .. }: &LetterRange) -> bool {
-        let is_dying = |jobs: Span| self.ledgers.get(&jobs.partition()).is_some_and(|it| it.is_dying(jobs.offsets()));
-        let is_free = self.claims.len() < CLAIMS_MAX && !self.claims.contains_key(letters);
-        let is_remembered = self.letters.within(*letters).iter().any(|range| range.jobs.is_some());
-        is_free && self.letters.waits(*letters) && !jobs.is_some_and(|jobs| is_remembered || is_dying(jobs))
+    fn may_claim(&self, &LetterRange { letters, jobs, .. }: &LetterRange) -> bool {
+        if self.claims.len() >= CLAIMS_MAX || self.claims.contains_key(&letters) || !self.letters.waits(letters) {
+            return false;
+        }
+        let Some(jobs) = jobs else { return true };
+        let is_dying = self.ledgers.get(&jobs.partition()).is_some_and(|ledger| ledger.is_dying(jobs.offsets()));
+        let is_remembered = self.letters.within(letters).iter().any(|range| range.jobs.is_some());
+        !is_dying && !is_remembered
     }
 
     fn retry_in_place(&mut self, turn: &mut Turn<'_>, letters: Span) -> Vec<LetterRange> {

@@ -227,6 +227,9 @@ impl Letters {
 
     fn link(&mut self, range: LetterRange) {
         let key = (range.letters.partition(), range.letters.first);
+        let length = |span: Span| span.end - span.first;
+        assert!(range.jobs.is_none_or(|jobs| length(jobs) == length(range.letters)), "each letter has one job");
+        assert!(self.within(range.letters).is_empty(), "no ranges of letters overlap");
         *self.sum_of(&range) += range.job_count();
         self.unread.extend(range.is_unread().then_some(key));
         self.ranges.insert(key, range);

@@ -190,6 +190,7 @@ impl Runs {
     }
 
     fn link(&mut self, queue: &str, offsets: Range<u64>, jobs: Jobs) {
+        assert!(self.within(offsets.clone()).next().is_none(), "no runs overlap");
         self.bytes += bytes(queue, &jobs);
         let index = self.index(&jobs.state);
         index.order.insert((jobs.due, offsets.start));

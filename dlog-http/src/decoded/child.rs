@@ -5,7 +5,7 @@ use crate::problem::Problem;
 use crate::{Gateway, child};
 use dlog_client::{Header, Record, TimestampMs};
 use dlog_core::limits::MIB;
-use dlog_format::records::cut;
+use dlog_core::text::cut;
 use dlog_format::records::envelope::{Field, HeaderJson};
 use dlog_format::records::format::{RecordJson, RecordView};
 use dlog_format::records::framing::{Part, UsedSchemas};

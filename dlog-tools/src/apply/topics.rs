@@ -191,7 +191,7 @@ async fn warn_of_losses(client: &Client, found: &TopicDescription, changed: &Con
     let name = &found.name;
     tables::warn_of_conversion(client, found, changed).await;
     tables::warn_of_retention(name, changed, after);
-    if dlog_format::jobs::compacts(changed) {
+    if dlog_jobs::compacts(changed) {
         Queues::find(client).await.of_compaction(name).into_iter().for_each(out::note);
     }
     let Some(deletion) = DeletionJson::of(&client.admin(), name, changed).await else { return false };

@@ -4,7 +4,7 @@ use super::Kind;
 use crate::queue_losses::Unfinished;
 use dlog_client::Client;
 use dlog_client::v1::JobState;
-use dlog_format::jobs::Known;
+use dlog_jobs::Known;
 use std::fmt;
 
 /// A consumer group has none.

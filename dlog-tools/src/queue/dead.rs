@@ -7,10 +7,10 @@ use dlog_core::text::{command, escape};
 use dlog_format::cli::args::Confirm;
 use dlog_format::cli::{ClientArgs, Output, runtime};
 use dlog_format::exit::Exit;
-use dlog_format::jobs::{Change, Job, Jobs, Known, Report};
-use dlog_format::show::queue::ListedJobJson;
+use dlog_format::show::queue::{ListedJobJson, ReportJson};
 use dlog_format::show::table;
 use dlog_format::{out, units};
+use dlog_jobs::{Change, Job, Jobs, Known, Report};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -51,7 +51,7 @@ pub struct DeadArgs {
     #[arg(long, required_unless_present = "jobs")]
     dead: bool,
     /// Only this dead job, or the job of this letter; can be repeated
-    #[arg(long = "job", value_name = "TOPIC:PARTITION:OFFSET", value_parser = dlog_format::jobs::place)]
+    #[arg(long = "job", value_name = "TOPIC:PARTITION:OFFSET", value_parser = dlog_jobs::place)]
     jobs: Vec<(String, u32, u64)>,
     /// Only say what would be done
     #[arg(long)]
@@ -160,18 +160,19 @@ async fn change(args: &DeadArgs, discards: bool, overwrites: bool, asks: bool) -
         result = change.run(&mut report) => result.map(drop),
         () = second_signal => Ok(()),
     };
+    let exit = if report.problems.is_empty() { Exit::Done } else { Exit::Failed };
     if result.is_ok() || report.count() > 0 {
-        print_report(args, &report, discards)?;
+        print_report(args, report, discards)?;
     }
     result.with_context(cannot)?;
     if stopped() {
         out::note("interrupted; the same command does the rest");
         return Ok(Exit::Interrupted);
     }
-    Ok(if report.problems.is_empty() { Exit::Done } else { Exit::Failed })
+    Ok(exit)
 }
 
-fn print_report(args: &DeadArgs, report: &Report, discards: bool) -> anyhow::Result<()> {
+fn print_report(args: &DeadArgs, report: Report, discards: bool) -> anyhow::Result<()> {
     let verb = match (discards, args.dry_run) {
         (true, true) => "would discard",
         (true, false) => "discarded",
@@ -187,5 +188,5 @@ fn print_report(args: &DeadArgs, report: &Report, discards: bool) -> anyhow::Res
         out::note(format!("warning: these read the same topics, and get those records again: {names}"));
     }
     report.problems.iter().for_each(|problem| out::note(escape(problem)));
-    if args.output.is_json() { out::json(report) } else { Ok(()) }
+    if args.output.is_json() { out::json(&ReportJson::new(report)) } else { Ok(()) }
 }

@@ -128,7 +128,7 @@ async fn alter_one(
         return Ok(());
     }
     tables::warn_of_retention(name, &asked, &after);
-    if dlog_format::jobs::compacts(&asked) {
+    if dlog_jobs::compacts(&asked) {
         queue_losses::Queues::find(client).await.of_compaction(name).into_iter().for_each(out::note);
     }
     let changes = changes(&before.config.into_iter().collect(), &after);

@@ -8,6 +8,7 @@ pub mod committed_offsets;
 pub mod compaction;
 pub mod jobs;
 pub mod leaders;
+pub mod letters;
 pub mod linearizable;
 pub mod log_matching;
 pub mod members;

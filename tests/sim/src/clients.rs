@@ -114,6 +114,8 @@ pub enum Asker {
     Member { seat: usize, attempt: u64 },
     /// A worker of a queue. The attempt 0 is the courier of a burial, which awaits no answer.
     Worker { worker: usize, attempt: u64 },
+    /// A retry of that queue's dead letters.
+    Operator { operator: usize, attempt: u64 },
     /// A coordinator of consumer groups: no client, but a task on the replica's own node.
     Coordinator {
         /// The replica that leads.

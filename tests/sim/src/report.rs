@@ -193,6 +193,9 @@ pub struct Counts {
     pub jobs_accepted: u64,
     pub dead_letters: u64,
     pub locks_lost: u64,
+    /// Dead letters that were sent back, and retries that were killed in the middle of a batch.
+    pub letters_sent: u64,
+    pub redrives_killed: u64,
     /// Transactions that coordinators have committed.
     pub commits: u64,
     /// Those that they have aborted on request, or for a new epoch.

@@ -28,6 +28,7 @@ mod phases;
 mod queues;
 mod reading;
 mod recovery;
+mod redrives;
 mod repairs;
 mod requests;
 mod segments;
@@ -133,6 +134,8 @@ pub enum Event {
     Member { seat: usize },
     /// A worker of a queue goes on.
     Work { worker: usize },
+    /// A retry of that queue's dead letters goes on.
+    Redrive { operator: usize },
     /// A partition's leader copies dead jobs for the coordinator of this replica.
     Bury { replica: ReplicaId, life: u64, burial: Box<Burial> },
     /// A transactional producer goes on.
@@ -195,6 +198,7 @@ pub struct World {
     pub(crate) groups: Vec<GroupClient>,
     pub(crate) members: members::Members,
     pub(crate) jobs: jobs::Workers,
+    pub(crate) redrives: redrives::Redrives,
     pub(crate) transactions: transactions::Transactions,
     pub(crate) operators: Operators,
     /// Whether the first topics were asked for.
@@ -271,6 +275,7 @@ impl World {
             groups: Vec::new(),
             members: Default::default(),
             jobs: jobs::Workers::default(),
+            redrives: redrives::Redrives::default(),
             transactions: transactions::Transactions::default(),
             operators: Operators::default(),
             founded: false,
@@ -395,6 +400,7 @@ impl World {
             Event::Group { client } => self.on_group(client),
             Event::Member { seat } => self.on_member(seat)?,
             Event::Work { worker } => self.on_work(worker),
+            Event::Redrive { operator } => self.on_redrive(operator)?,
             Event::Bury { replica, life, burial } => self.on_bury(replica, life, &burial),
             Event::ResendGroup { client, attempt } => self.on_resend_group(client, attempt),
             Event::Transact { instance, attempt } => self.on_transact(instance, attempt),

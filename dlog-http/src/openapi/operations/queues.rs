@@ -6,7 +6,7 @@ use crate::openapi::parameters::{
     choice, contains, dry_run, listing, number, query, required_text, string, switch, text,
 };
 use crate::queues::{ChangeJson, JobsJson, ReceiptsJson};
-use dlog_format::jobs::Report;
+use dlog_format::show::queue::ReportJson;
 use dlog_format::show::queue::{QueueJson, ResultsJson};
 use utoipa::openapi::Array;
 
@@ -84,7 +84,7 @@ fn changes_dead_jobs(call: Operation, summary: &'static str) -> Operation {
         "A dry run also answers with a plan. Otherwise that answer is the body, and only its jobs are changed",
     );
     let all = switch("all", "All dead jobs, in place of job");
-    call.summary(summary).common([dry_run(), all, job, planned]).returns::<Report>()
+    call.summary(summary).common([dry_run(), all, job, planned]).returns::<ReportJson>()
 }
 
 pub fn retry_jobs(call: Operation) -> Operation {

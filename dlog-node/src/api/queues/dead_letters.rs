@@ -10,7 +10,6 @@ use crate::base::clock::wall_clock;
 use crate::base::errors::invalid_argument;
 use crate::shard::read::{Content, PartitionReader, Wanted};
 use crate::state::context::NodeContext;
-use bytes::Bytes;
 use dlog_core::batch::decode_records;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::limits::MIB;
@@ -221,12 +220,9 @@ impl Letters<'_> {
     /// Adds a job's letter, unless the batch is full. A record that no longer fits a limit with the
     /// added headers, or can't be decoded, goes without its key, value and own headers.
     fn add(&mut self, run: &Dying, offset: u64, record: Option<Record>) -> bool {
-        let whole = record.map(|record| self.letter(run, offset, record, &run.reason));
+        let whole = record.map(|record| self.letter(run, offset, Some(record)));
         let fits = |letter: &Record| letter.check().is_ok() && bytes_alone(letter) <= self.bytes_max;
-        let letter = whole.filter(fits).unwrap_or_else(|| {
-            let empty = Record { value: None, ..Record::new(wall_clock(), Bytes::new()) };
-            self.letter(run, offset, empty, &format!("{}{NOT_COPIED}", run.reason))
-        });
+        let letter = whole.filter(fits).unwrap_or_else(|| self.letter(run, offset, None));
         let bytes = self.batch.estimated_bytes_with(&letter);
         if self.bytes >= MIB || bytes > self.bytes_max || self.batch.push(&letter).is_err() {
             return false;
@@ -238,11 +234,14 @@ impl Letters<'_> {
         true
     }
 
-    fn letter(&self, run: &Dying, offset: u64, mut record: Record, message: &str) -> Record {
-        let (topic, queue, message) = (self.topic.to_owned(), self.burial.queue.clone(), message.to_owned());
-        let origin = Origin { topic, partition: run.span.index, offset, queue, deliveries: run.deliveries, message };
-        origin.add_to(&mut record);
-        Record { timestamp: wall_clock(), ..record }
+    fn letter(&self, run: &Dying, offset: u64, record: Option<Record>) -> Record {
+        let (topic, queue, has_record) = (self.topic.to_owned(), self.burial.queue.clone(), record.is_some());
+        // The commands of version 0.7 know a letter without its record only by its message.
+        let message = if has_record { run.reason.clone() } else { format!("{}{NOT_COPIED}", run.reason) };
+        let (partition, deliveries) = (run.span.index, run.deliveries);
+        let mut letter = Record { timestamp: wall_clock(), ..record.unwrap_or_default() };
+        Origin { topic, partition, offset, queue, deliveries, message, has_record }.add_to(&mut letter);
+        letter
     }
 }
 

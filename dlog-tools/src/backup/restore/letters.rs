@@ -7,8 +7,8 @@ use crate::backup::archive::letters::{LettersFile, Offsets};
 use dlog_client::v1::{DeadJobsChange, JobRange, LetterChange};
 use dlog_client::{Admin, ErrorCode, Offset};
 use dlog_core::text::{command, escape};
-use dlog_format::jobs::{follows, pair};
 use dlog_format::out;
+use dlog_jobs::{follows, pair};
 use std::collections::BTreeMap;
 
 const START_OVER: &str = "to get exactly the backup's, delete the queue, and restore all its topics together";

@@ -29,14 +29,22 @@ fn listed(dlog: impl Fn(&str) -> Verb) -> usize {
     dlog(&format!("queue jobs {QUEUE} --state dead -o json --timeout 60s")).ok().json_lines().len()
 }
 
+/// The offsets that the letters name, in their order.
+fn letters(life: &Life) -> Vec<String> {
+    let headers = life.user(&format!("consume {LETTER_TOPIC} -f %h\\n --timeout 60s")).ok();
+    let offset = |line: &str| line.split(',').find(|it| it.starts_with("__dlq.errors.offset=")).map(str::to_owned);
+    headers.text().lines().map(|line| offset(line).expect("a letter names its job")).collect()
+}
+
 /// Returns the number of letters that were written beyond one for each job.
 fn reject(life: &Life, jobs: &[Value]) -> usize {
-    let letters = || life.user(&format!("consume {LETTER_TOPIC} --timeout 60s")).ok().text().lines().count();
-    let before = letters();
+    let before = letters(life).len();
     let receipts = jobs.iter().filter_map(|job| job["receipt"].as_str());
     life.user(&format!("queue reject {QUEUE} --timeout 60s")).args(receipts).ok();
     wait::until("no job is dying", wait::LONG, || (describe(|line| life.user(line))["dying"] == 0).then_some(()));
-    letters().checked_sub(before + jobs.len()).expect("each job has a letter")
+    let written = letters(life).split_off(before);
+    assert_eq!(BTreeSet::from_iter(&written).len(), jobs.len(), "each job has a letter: {written:?}");
+    written.len() - jobs.len()
 }
 
 /// Retries the dead jobs, and lets them die again with a new one.

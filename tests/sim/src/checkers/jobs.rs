@@ -10,6 +10,8 @@ pub type Job = (u32, u64);
 #[derive(Debug, Default)]
 pub struct Jobs {
     seen: BTreeMap<Job, History>,
+    /// By partition, the start that the coordinator has last reported.
+    starts: BTreeMap<u32, u64>,
 }
 
 #[derive(Debug, Default)]
@@ -18,8 +20,9 @@ struct History {
     locks: BTreeMap<u64, u64>,
     /// When an accept was first answered.
     accepted_at: Option<u64>,
-    /// Whether a worker has sent an accept, or the dead-letter topic has a copy.
-    is_done: bool,
+    has_sent_accept: bool,
+    /// Whether the dead-letter topic has a copy.
+    is_copied: bool,
 }
 
 impl Jobs {
@@ -44,7 +47,7 @@ impl Jobs {
     pub fn settling(&mut self, job: Job, holder: u64, accepts: bool) {
         let history = self.seen.entry(job).or_default();
         history.locks.remove(&holder);
-        history.is_done |= accepts;
+        history.has_sent_accept |= accepts;
     }
 
     /// An accept was answered.
@@ -54,18 +57,27 @@ impl Jobs {
 
     /// The dead-letter topic has a copy.
     pub fn copied(&mut self, job: Job) {
-        self.seen.entry(job).or_default().is_done = true;
+        self.seen.entry(job).or_default().is_copied = true;
     }
 
     /// The coordinator says that a partition's jobs below `start` are finished.
     ///
     /// # Errors
     /// If one of them was neither accepted nor copied.
-    pub fn finished(&self, partition: u32, start: u64) -> Result<(), String> {
-        let is_lost = |job: &Job| !self.seen.get(job).is_some_and(|history| history.is_done);
+    pub fn finished(&mut self, partition: u32, start: u64) -> Result<(), String> {
+        self.starts.insert(partition, start);
+        let is_lost =
+            |job: &Job| !self.seen.get(job).is_some_and(|history| history.has_sent_accept || history.is_copied);
         match (0..start).map(|offset| (partition, offset)).find(is_lost) {
             Some(job) => Err(format!("the job {job:?} is finished without an accept or a copy")),
             None => Ok(()),
         }
+    }
+
+    /// The jobs that are known to be finished, and that no worker has accepted.
+    pub fn dead(&self) -> Vec<Job> {
+        let finished =
+            self.starts.iter().flat_map(|(partition, start)| self.seen.range((*partition, 0)..(*partition, *start)));
+        finished.filter(|(_, history)| !history.has_sent_accept).map(|(job, _)| *job).collect()
     }
 }

@@ -46,6 +46,7 @@ fn bound_of_mutant(mutant: Mutant) -> (Place, u64) {
         Mutant::ReadUnconfirmed => (groups, 80),
         Mutant::GrantBeforeRelease | Mutant::CommitOfAnyEpoch => (Place::Cluster(Shape::Members), 20),
         Mutant::FinishedBeforeCopy => (Place::Cluster(Shape::Queues), 10),
+        Mutant::LetterSentUnclaimed | Mutant::UnsentLetterSettled => (Place::Cluster(Shape::Queues), 20),
         Mutant::SettlementOfAnyHolder => (Place::Cluster(Shape::Queues), 60),
         Mutant::NextBeforeRun => (Place::Cluster(Shape::Queues), 40),
         Mutant::CopyAtAnyEnd | Mutant::GapUnflagged => (Place::Cluster(Shape::Mirror), 5),

@@ -1,6 +1,7 @@
 //! The workers of a queue take, settle and pause. The coordinator is the real one; the queue's
 //! partitions are only ends that grow, since their leaders decide nothing.
 
+use super::redrives::LETTER_TOPIC_ID;
 use super::{Event, Phase, World};
 use crate::checkers::jobs::{Job, Jobs};
 use crate::clients::{Answer, Asker};
@@ -16,18 +17,19 @@ use dlog_groups::{GroupError, Request, coordinator_of};
 const WORKERS: usize = 5;
 const PARTITIONS: u32 = 2;
 const TOPIC: &str = "jobs";
+pub(super) const TOPIC_ID: u64 = 1;
 const LOCK_NS: u64 = 1_000 * MILLISECOND;
-const PATIENCE: u64 = 400 * MILLISECOND;
+pub(super) const PATIENCE: u64 = 400 * MILLISECOND;
 
 #[derive(Default)]
 pub(crate) struct Workers {
-    queue: String,
+    pub(super) queue: String,
     workers: Vec<Worker>,
-    checker: Jobs,
+    pub(super) checker: Jobs,
     attempts: u64,
     /// Where each partition ends. It grows while faults come.
     end: u64,
-    is_made: bool,
+    pub(super) is_made: bool,
     /// Whether the coordinator has said that all jobs are finished.
     is_done: bool,
 }
@@ -43,7 +45,7 @@ struct Worker {
 }
 
 fn span((partition, offset): Job, length: u64) -> Span {
-    Span::new((TopicId(1), PartitionIndex(partition)), offset..offset + length)
+    Span::new((TopicId(TOPIC_ID), PartitionIndex(partition)), offset..offset + length)
 }
 
 fn jobs_of(span: Span) -> impl Iterator<Item = Job> {
@@ -60,6 +62,7 @@ impl World {
             self.jobs.workers.push(Worker::default());
             self.schedule.after(MILLISECOND, Event::Work { worker });
         }
+        self.make_operators();
     }
 
     pub(crate) fn on_work(&mut self, worker: usize) {
@@ -78,12 +81,17 @@ impl World {
         }
         self.jobs.attempts += 1;
         let attempt = self.jobs.attempts;
-        let request = Request::Queue(Box::new(self.next_request(worker)));
+        let request = self.next_request(worker);
         self.jobs.workers[worker].awaits = Some((attempt, now));
+        self.ask_queue(Asker::Worker { worker, attempt }, request);
+    }
+
+    pub(super) fn ask_queue(&mut self, asker: Asker, request: queue::Request) {
+        let request = Request::Queue(Box::new(request));
         let log = self.groups[0].log;
         let leader = self.leader_said(log).filter(|_| self.client_random.u8(..8) > 0);
         let node = leader.or_else(|| self.client_random.choice(self.directory.nodes_of(log)));
-        self.ask(node.unwrap_or_default(), Inbound::Group { log, asker: Asker::Worker { worker, attempt }, request });
+        self.ask(node.unwrap_or_default(), Inbound::Group { log, asker, request });
     }
 
     fn next_request(&mut self, worker: usize) -> queue::Request {
@@ -202,13 +210,20 @@ impl World {
             _ => usize::MAX,
         };
         let copies = Vec::from_iter(burial.runs.iter().flat_map(|run| jobs_of(run.span)).take(count));
-        copies.iter().for_each(|job| self.jobs.checker.copied(*job));
+        if self.random.u8(..4) == 0 {
+            // Another queue shares the topic.
+            self.redrives.checker.append(None);
+        }
+        for job in &copies {
+            self.jobs.checker.copied(*job);
+            self.redrives.checker.append(Some(*job));
+        }
         self.counts.dead_letters += copies.len() as u64;
         let result = match copies.last().filter(|_| luck != 2) {
             Some((_, last)) => {
                 let (copied, partition) = (copies.len() as u64, burial.runs[0].span.partition());
-                let end = self.counts.dead_letters;
-                let letters = Some(Span { topic: u64::MAX, index: 0, first: end - copied, end });
+                let end = self.redrives.checker.end();
+                let letters = Some(Span { topic: LETTER_TOPIC_ID, index: 0, first: end - copied, end });
                 let jobs = copies.iter().map(|(_, offset)| Span::new(partition, *offset..offset + 1)).collect();
                 Ok(Buried { below: last + 1, copied, log_start: 0, letters, jobs })
             }

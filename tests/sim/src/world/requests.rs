@@ -135,7 +135,7 @@ impl World {
                 Some(log)
             }
             Asker::Coordinator { replica, .. } | Asker::Keeper { replica, .. } => self.directory.log_of(replica),
-            Asker::Member { .. } | Asker::Worker { .. } => Some(self.groups[0].log),
+            Asker::Member { .. } | Asker::Worker { .. } | Asker::Operator { .. } => Some(self.groups[0].log),
             Asker::Group { client, .. } => Some(self.groups[client].log),
             Asker::Table { log, .. } => Some(log),
             Asker::Command { .. } => Some(LogId::GROUP_ZERO),
@@ -177,6 +177,7 @@ impl World {
             }
             (Asker::Member { seat, attempt }, answer) => self.on_member_answer(seat, attempt, answer),
             (Asker::Worker { worker, attempt }, answer) => self.on_worker_answer(worker, attempt, answer),
+            (Asker::Operator { operator, attempt }, answer) => self.on_operator_answer(operator, attempt, answer),
             (Asker::Group { client, attempt }, answer) => self.on_group_answer(client, attempt, answer),
             (Asker::Instance { instance, attempt }, answer) => self.on_instance_answer(instance, attempt, answer),
             (Asker::Node { call, .. }, answer) => {

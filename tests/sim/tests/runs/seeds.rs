@@ -129,6 +129,8 @@ fn each_job_has_one_lock_at_a_time_until_it_is_accepted_or_copied() {
         ("accepts", sum(&reports, |c| c.jobs_accepted)),
         ("dead letters", sum(&reports, |c| c.dead_letters)),
         ("lost locks", sum(&reports, |c| c.locks_lost)),
+        ("letters sent back", sum(&reports, |c| c.letters_sent)),
+        ("killed retries", sum(&reports, |c| c.redrives_killed)),
     ];
     assert_happened("queues", &reports, &happened);
 }

@@ -28,6 +28,7 @@ const MEMORY: &str = "dlog-memory";
 const METRICS: &str = "dlog-metrics";
 const NODE: &str = "dlog-node";
 const NET: &str = "dlog-net";
+const JOBS: &str = "dlog-jobs";
 const FORMAT: &str = "dlog-format";
 const REGISTRY: &str = "dlog-registry";
 const HTTP: &str = "dlog-http";
@@ -59,11 +60,12 @@ const PLACES: &[Place] = &[
         runtime: true,
     },
     Place { name: NET, uses: &[CORE, PROTOCOL, METRICS, NODE], runtime: true },
-    Place { name: FORMAT, uses: &[CORE, SCHEMA, PROTOCOL, CLIENT], runtime: true },
+    Place { name: JOBS, uses: &[CORE, PROTOCOL, CLIENT], runtime: false },
+    Place { name: FORMAT, uses: &[CORE, SCHEMA, PROTOCOL, CLIENT, JOBS], runtime: true },
     Place { name: REGISTRY, uses: &[CORE, SCHEMA, CLIENT, FORMAT], runtime: true },
-    Place { name: HTTP, uses: &[CORE, SCHEMA, PROTOCOL, CLIENT, MEMORY, FORMAT, REGISTRY], runtime: true },
+    Place { name: HTTP, uses: &[CORE, SCHEMA, PROTOCOL, CLIENT, MEMORY, JOBS, FORMAT, REGISTRY], runtime: true },
     Place { name: MIRROR, uses: &[CORE, REPLICATION, PROTOCOL, CLIENT, FORMAT], runtime: true },
-    Place { name: TOOLS, uses: &[CORE, SCHEMA, PROTOCOL, CLIENT, FORMAT, REGISTRY, HTTP, MIRROR], runtime: true },
+    Place { name: TOOLS, uses: &[CORE, SCHEMA, PROTOCOL, CLIENT, JOBS, FORMAT, REGISTRY, HTTP, MIRROR], runtime: true },
     Place {
         name: KAFKA,
         uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, GROUPS, PROTOCOL, MEMORY, METRICS, NODE, NET, FORMAT],
@@ -94,7 +96,7 @@ const PLACES: &[Place] = &[
     },
     Place {
         name: "dlog-sim",
-        uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, SHARD, GROUPS, TIER, RECOVERY, CLIENT],
+        uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, SHARD, GROUPS, TIER, RECOVERY, CLIENT, JOBS],
         runtime: false,
     },
     Place { name: SQL, uses: &[CORE, SCHEMA, STORE, PROTOCOL, CLIENT, FORMAT], runtime: true },

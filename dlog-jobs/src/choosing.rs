@@ -3,8 +3,8 @@
 //! A letter has the offset that its job had when it died. After a restore, or in a recreated topic,
 //! that can be another dead job's offset too. Such a name is refused.
 
-use super::ranges::{Offsets, inside, pair};
-use super::{Job, Jobs, Known};
+use crate::ranges::{Offsets, inside, pair};
+use crate::{Job, Jobs, Known};
 use dlog_client::v1::{JobRange, LetterRange};
 use dlog_client::{Client, Error};
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,6 +13,16 @@ use std::collections::{BTreeMap, BTreeSet};
 pub type Name = (String, u32, u64);
 
 const LETTERS_NAMED_MAX: usize = 10;
+
+/// Reads the name of a job.
+pub fn place(text: &str) -> Result<Name, String> {
+    let [topic, partition, offset] = Vec::from_iter(text.split([':', '/']))[..] else {
+        return Err("write TOPIC:PARTITION:OFFSET, like uploads:0:17".to_owned());
+    };
+    let numbers = partition.parse().ok().zip(offset.parse().ok());
+    let (partition, offset) = numbers.ok_or("the partition and the offset are numbers")?;
+    Ok((topic.to_owned(), partition, offset))
+}
 
 fn name_of(place: &JobRange) -> Name {
     (place.topic.clone(), place.partition, place.first)
@@ -24,7 +34,7 @@ fn text((topic, partition, offset): &Name) -> String {
 
 /// Returns only the named jobs, and adds why some names have none.
 pub async fn choose(client: &Client, known: Known, names: &[Name], problems: &mut Vec<String>) -> Result<Known, Error> {
-    let mut chosen = Known { queue: known.queue.clone(), old_topic: known.old_topic.clone(), ..Known::default() };
+    let mut chosen = Known { queue: known.queue.clone(), old_progress: known.old_progress.clone(), ..Known::default() };
     let mut by_name = BTreeMap::from_iter(names.iter().map(|name| (name.clone(), Vec::new())));
     let mut candidates = Jobs::open(client, candidates(known, names)).await;
     while let Some(job) = candidates.next().await? {

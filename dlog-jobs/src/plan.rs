@@ -1,7 +1,7 @@
 //! [`Plan`]: the dead jobs that a dry run has counted, so that a confirmed change takes no others.
 
-use super::Known;
-use super::ranges::{Offsets, inside, part};
+use crate::Known;
+use crate::ranges::{Offsets, inside, part};
 use dlog_client::v1::JobRange;
 use std::fmt;
 use std::str::FromStr;
@@ -73,7 +73,7 @@ impl FromStr for Plan {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::jobs::pair;
+    use crate::pair;
     use std::ops::Range;
 
     fn range(topic_id: u64, offsets: Range<u64>) -> JobRange {

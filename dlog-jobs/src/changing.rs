@@ -1,17 +1,15 @@
 //! [`Change`]: retries or discards dead jobs. A job whose record exists is retried in place, so no
 //! other reader of its topic gets it again.
 
-use super::choosing::{Name, choose};
-use super::letters::{Kind, Pass};
-use super::partitions::Partitions;
-use super::ranges::{Offsets, inside, pair};
-use super::records::Records;
-use super::{Known, Plan, length};
+use crate::choosing::{Name, choose};
+use crate::partitions::Partitions;
+use crate::pass::{Kind, Pass};
+use crate::ranges::{Offsets, inside, length, pair};
+use crate::records::Records;
+use crate::{Known, Plan};
 use dlog_client::v1::{DeadJobsChange, JobRange, JobState, LetterChange, LetterRange};
 use dlog_client::{Client, Error};
-use serde::Serialize;
 use std::collections::BTreeSet;
-use utoipa::ToSchema;
 
 pub struct Change<'a> {
     pub client: &'a Client,
@@ -28,21 +26,20 @@ pub struct Change<'a> {
     pub is_stopped: &'a (dyn Fn() -> bool + Sync),
 }
 
-/// What was done, or in a dry run would be
-#[derive(Debug, Default, Serialize, ToSchema)]
-#[schema(as = DeadJobsReport)]
+/// What was done, or in a dry run would be.
+#[derive(Debug, Default)]
 pub struct Report {
     pub dry_run: bool,
-    /// Retried for this queue alone
+    /// Retried for this queue alone.
     pub in_place: u64,
-    /// Written to their topics again, from their letters
+    /// Written to their topics again, from their letters.
     pub from_letters: u64,
     pub discarded: u64,
-    /// The other groups and queues of those topics, which get these jobs again
+    /// The other groups and queues of those topics, which get these jobs again.
     pub other_readers: BTreeSet<String>,
-    /// Why some jobs were left as they are; empty if none was
+    /// Why some jobs were left as they are; empty if none was.
     pub problems: Vec<String>,
-    /// Whether it has stopped early; the same request goes on
+    /// Whether it has stopped early; the same request goes on.
     pub interrupted: bool,
 }
 
@@ -90,10 +87,10 @@ impl Change<'_> {
         let failure = failures.into_iter().flatten().next().or(failure_of_unread);
         report.problems.extend(failure.iter().map(|error| format!("dead letters are left out: {error}")));
 
-        let mut pass = Pass::new(self, known.old_topic, report);
-        pass.send(gone, Kind::Remembered).await?;
-        pass.send(known.counted, Kind::Counted).await?;
-        pass.send(known.unread, Kind::Unread).await?;
+        let mut pass = Pass::new(self, known.old_progress, report);
+        pass.run(gone, Kind::Remembered).await?;
+        pass.run(known.counted, Kind::Counted).await?;
+        pass.run(known.unread, Kind::Unread).await?;
         pass.finish().await;
         Ok(plan)
     }

@@ -1,31 +1,10 @@
-//! Lists, retries and discards the jobs of a queue, for its commands and for HTTP.
-//!
-//! A dead job is one of three kinds. The queue keeps it without a letter, or remembers it with its
-//! letter, or knows only the offsets of a dead-letter topic at which such letters are or may be.
+//! [`Known`]: what a queue says of its jobs in one state, without a read of any record.
 
-mod bookkeeping;
-mod changing;
-mod choosing;
-mod letters;
-mod listing;
-mod partitions;
-mod plan;
-mod ranges;
-mod records;
-
-pub use bookkeeping::{delete_group, without_bookkeeping};
-pub use changing::{Change, Report};
-pub use letters::compacts;
-pub use listing::{Job, Jobs};
-pub use plan::Plan;
-pub use ranges::{follows, pair};
-
+use crate::old_progress::OldProgress;
+use crate::ranges::{Offsets, length};
 use dlog_client::v1::{Death, JobRange, JobState, LetterRange};
-use dlog_client::{Admin, Error, ErrorCode, Offset};
-use dlog_core::queue::progress_of;
-use ranges::Offsets;
+use dlog_client::{Admin, Error, ErrorCode};
 
-/// What a queue knows of its jobs in one state.
 #[derive(Default)]
 pub struct Known {
     pub queue: String,
@@ -38,25 +17,11 @@ pub struct Known {
     pub unread: Vec<JobRange>,
     /// The ends of partitions that can only have the letters of dying jobs, and repeated copies.
     pub empty_tails: Vec<JobRange>,
-    deaths: Vec<Death>,
+    pub(crate) deaths: Vec<Death>,
     /// The number of jobs in topics that the caller may not see.
     pub hidden: u64,
-    /// Below level 8: the dead-letter topic. A second queue then says which letters were sent back.
-    old_topic: Option<String>,
-}
-
-pub(crate) fn length(range: &JobRange) -> u64 {
-    range.end - range.first
-}
-
-/// Reads the name of a job.
-pub fn place(text: &str) -> Result<(String, u32, u64), String> {
-    let [topic, partition, offset] = Vec::from_iter(text.split([':', '/']))[..] else {
-        return Err("write TOPIC:PARTITION:OFFSET, like uploads:0:17".to_owned());
-    };
-    let numbers = partition.parse().ok().zip(offset.parse().ok());
-    let (partition, offset) = numbers.ok_or("the partition and the offset are numbers")?;
-    Ok((topic.to_owned(), partition, offset))
+    /// Below level 8, if the queue has a dead-letter topic.
+    pub(crate) old_progress: Option<OldProgress>,
 }
 
 impl Known {
@@ -117,29 +82,9 @@ impl Known {
     }
 
     async fn find_old_letters(&mut self, admin: &Admin) -> Result<bool, Error> {
-        let Some(topic) = admin.describe_queue(&self.queue).await?.dead_letter else { return Ok(false) };
-        let progress = match admin.describe_queue(&progress_of(&self.queue)).await {
-            Err(error) if error.code() == ErrorCode::UnknownGroup => Vec::new(),
-            described => described?.partitions,
-        };
-        let count = match admin.refresh_topic(&topic, std::time::Duration::ZERO).await {
-            Err(error) if error.code() == ErrorCode::UnknownTopic => return Ok(true),
-            count => count?,
-        };
-        let topic_id = admin.topic_id(&topic).await?.0;
-        for partition in 0..count {
-            let first =
-                progress.iter().find(|it| it.topic == topic && it.partition == partition).map_or(0, |it| it.start.0);
-            self.unread.push(JobRange {
-                topic: topic.clone(),
-                topic_id,
-                partition,
-                first,
-                end: Offset::MAX.0,
-                ..JobRange::default()
-            });
-        }
-        self.old_topic = Some(topic);
+        let Some(progress) = OldProgress::of(admin, &self.queue).await? else { return Ok(false) };
+        self.unread = progress.unread(admin).await?;
+        self.old_progress = Some(progress);
         Ok(true)
     }
 

@@ -1,13 +1,13 @@
 //! [`Jobs`]: a queue's jobs in one state, one by one.
 
-use super::partitions::Partitions;
-use super::ranges::part;
-use super::records::Records;
-use super::{Known, length};
+use crate::Known;
+use crate::partitions::Partitions;
+use crate::ranges::{length, part};
+use crate::records::Records;
 use bytes::Bytes;
 use dlog_client::v1::{Death, JobRange};
 use dlog_client::{Client, Error, ErrorCode, Header, Record};
-use dlog_protocol::dead_letter::{self, NOT_COPIED, Origin};
+use dlog_protocol::dead_letter::{self, Origin};
 use std::collections::{BTreeMap, VecDeque};
 
 /// A record with more is listed as if it were gone.
@@ -57,7 +57,7 @@ impl Job {
         self.record = (others <= KEY_AND_HEADERS_MAX).then(|| Record {
             timestamp: record.timestamp,
             key: record.key.map(copy),
-            value: record.value.map(|value| copy(crate::records::cut(&value, most))),
+            value: record.value.map(|value| copy(dlog_core::text::cut(&value, most))),
             headers: record.headers.into_iter().map(|it| Header { value: it.value.map(copy), ..it }).collect(),
         });
     }
@@ -66,7 +66,7 @@ impl Job {
         self.place.deliveries.get_or_insert(origin.deliveries);
         self.died_ms.get_or_insert(record.timestamp.0);
         dead_letter::strip(&mut record);
-        self.record = self.record.take().or((!origin.message.ends_with(NOT_COPIED)).then_some(record));
+        self.record = self.record.take().or(origin.has_record.then_some(record));
         self.reason.get_or_insert(origin.message);
     }
 }

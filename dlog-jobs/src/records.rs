@@ -1,6 +1,6 @@
 //! [`Records`]: reads the records in some ranges of offsets.
 
-use super::ranges::part;
+use crate::ranges::{last_of, part};
 use dlog_client::v1::JobRange;
 use dlog_client::{
     Client, Consumer, ConsumerOptions, End, Error, ErrorCode, Isolation, Offset, OnGap, ReadLevel, Record,
@@ -26,7 +26,7 @@ pub struct Found {
 
 impl Found {
     pub fn place(&self) -> JobRange {
-        part(&self.covered, self.covered.end - 1..self.covered.end)
+        last_of(&self.covered)
     }
 }
 

@@ -3,7 +3,7 @@
 //! Each is asked by itself, and all at once. So those without a leader cost one timeout together,
 //! and stop no other.
 
-use super::ranges::Offsets;
+use crate::ranges::Offsets;
 use dlog_client::v1::{JobRange, PartitionOffsets};
 use dlog_client::{Admin, Client, Error, ErrorCode, Isolation, OffsetsQuery};
 use dlog_core::recovery_gaps::RecoveryGaps;

@@ -63,6 +63,26 @@ pub fn part(whole: &JobRange, offsets: Range<u64>) -> JobRange {
     JobRange { first: offsets.start, end: offsets.end, ..whole.clone() }
 }
 
+pub fn length(range: &JobRange) -> u64 {
+    range.end - range.first
+}
+
+pub fn last_of(range: &JobRange) -> JobRange {
+    part(range, range.end - 1..range.end)
+}
+
+/// The same offsets, with each range that follows another joined to it.
+pub fn joined(ranges: impl Iterator<Item = JobRange>) -> Vec<JobRange> {
+    let mut all: Vec<JobRange> = Vec::new();
+    for range in ranges {
+        match all.last_mut() {
+            Some(last) if follows(last, &range) => last.end = range.end,
+            _ => all.push(range),
+        }
+    }
+    all
+}
+
 /// Whether `next` begins where `last` ends.
 pub fn follows(last: &JobRange, next: &JobRange) -> bool {
     (last.topic_id, last.partition, last.end) == (next.topic_id, next.partition, next.first)
