@@ -3,7 +3,7 @@
 use prost::Message;
 use std::path::PathBuf;
 
-const FILES: [&str; 18] = [
+const FILES: [&str; 19] = [
     "dlog/v1/common.proto",
     "dlog/v1/log.proto",
     "dlog/v1/admin.proto",
@@ -18,14 +18,15 @@ const FILES: [&str; 18] = [
     "dlog/v1/queues.proto",
     "dlog/v1/jobs.proto",
     "dlog/v1/dead_jobs.proto",
+    "dlog/v1/delayed_jobs.proto",
     "dlog/v1/security.proto",
     "dlog/v1/peer.proto",
     "dlog/v1/recoveries.proto",
     "dlog/v1/links.proto",
 ];
 
-/// The types that are new in version 0.7. Older ones can get no fields.
-const EXTENSIBLE: [&str; 9] = [
+/// The types that are new since version 0.7. Older ones can get no fields.
+const EXTENSIBLE: [&str; 11] = [
     "NodeHistory",
     "QueueDetails",
     "LetterRange",
@@ -35,6 +36,8 @@ const EXTENSIBLE: [&str; 9] = [
     "LetterChange",
     "ChangeLettersRequest",
     "ChangeLettersResponse",
+    "DiscardDelayedRequest",
+    "DiscardDelayedResponse",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {

@@ -84,6 +84,18 @@ pub enum Verdict {
     Renew,
     /// No work on it has begun. It is ready at once, and the delivery doesn't count.
     GiveBack,
+    /// As `Fail`, with the delay of `ReleaseAfter`.
+    FailAfter(Duration, String),
+}
+
+impl Verdict {
+    /// The release with this delay and this reason. An empty reason is none.
+    pub fn release(delay: Option<Duration>, reason: String) -> Verdict {
+        match delay {
+            Some(delay) => Verdict::FailAfter(delay, reason),
+            None => Verdict::Fail(reason),
+        }
+    }
 }
 
 /// The result of a [`Verdict`].
@@ -183,6 +195,7 @@ fn settlement(queue: &str, receipt: String, verdict: Verdict) -> Result<v1::Sett
         Verdict::Release => (v1::Verdict::Release, None, String::new()),
         Verdict::ReleaseAfter(delay) => (v1::Verdict::Release, Some(delay), String::new()),
         Verdict::Fail(reason) => (v1::Verdict::Release, None, reason),
+        Verdict::FailAfter(delay, reason) => (v1::Verdict::Release, Some(delay), reason),
         Verdict::Reject(reason) => (v1::Verdict::Reject, None, reason),
         Verdict::Renew => (v1::Verdict::Renew, None, String::new()),
         Verdict::GiveBack => (v1::Verdict::GiveBack, None, String::new()),

@@ -61,8 +61,15 @@ export async function refreshNodes() {
 const ROLES = ["viewer", "operator", "admin"];
 export const hasRole = (role) => ROLES.indexOf(known.session?.role) >= ROLES.indexOf(role);
 
+const fits = (name) => (pattern) => (pattern.endsWith("*") ? name.startsWith(pattern.slice(0, -1)) : name === pattern);
+
+// Whether the user has the right "group", "group_alter" or "group_delete". It has all for its own groups.
+export function mayInGroup(right, name) {
+  const { user } = known.session;
+  return [...known.session[right], ...(user ? [user, `${user}.*`] : [])].some(fits(name));
+}
+
 // Whether the user may "read", "write" or "admin" a topic. It only hides what the nodes refuse.
 export function may(right, topic) {
-  const fits = (pattern) => (pattern.endsWith("*") ? topic.startsWith(pattern.slice(0, -1)) : topic === pattern);
-  return known.session[right].some(fits) || known.session.admin.some(fits);
+  return known.session[right].some(fits(topic)) || known.session.admin.some(fits(topic));
 }

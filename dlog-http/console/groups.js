@@ -1,6 +1,6 @@
 // Consumer groups, how far behind they are, and whether that grows.
 
-import { ROWS, ask, hasRole, list, may, segment } from "./api.js";
+import { ROWS, ask, hasRole, list, may, mayInGroup, segment } from "./api.js";
 import { deleteGroup } from "./deletion.js";
 import { h } from "./dom.js";
 import { age, count, offsetText, visible, word } from "./format.js";
@@ -98,7 +98,8 @@ export const group = (query, name) => ({
     const movable = [...new Set(positions.map((at) => at.topic))].filter((topic) => may("read", topic));
     return [
       heading(visible(name), h("div.actions", {},
-        movable.length > 0 && button("Reset offsets", () => seek(name, movable)), button("Delete", () => deleteGroup(name, queue, found)))),
+        movable.length > 0 && mayInGroup("group", name) && button("Reset offsets", () => seek(name, movable)),
+        mayInGroup("group_delete", name) && button("Delete", () => deleteGroup(name, queue, found)))),
       queue ? h("p", {}, "These are the offsets of the queue ", queueLink(name), ".") : h("dl.figures", {}, [
         figure("State", phase(found)), figure("Members", count(members.length)),
         figure("Records behind", [count(lag), " ", trend(recent.lag, lag)]), figure("Oldest unread", lag ? age(oldest) : "–")]),

@@ -39,6 +39,13 @@ function subjectOf({ code, subject, warning }) {
 
 const named = ({ code, subject }) => (code.startsWith("queue_") && subject.startsWith("queue ") ? ["queue ", queueLink(subject.slice(6))] : visible(subject));
 
+// Each queue has numbers of its own.
+function likewise(first, same) {
+  const [shown, more] = [same.slice(0, 8), same.length > 8];
+  if (first.code.startsWith("queue_")) return [shown.map((one) => h("p", {}, named(one), ": ", visible(one.detail))), more && h("p", {}, "And more.")];
+  return h("p", {}, "Likewise: ", shown.map((one, at) => [at > 0 && ", ", named(one)]), more && " and more");
+}
+
 // One card for each node that is down, and one for all other reasons of a kind.
 function reasonCards(health, { silent, thin }) {
   const causes = Object.keys(CAUSES).flatMap((cause) => health.reasons.filter(({ code }) => code === cause));
@@ -48,7 +55,7 @@ function reasonCards(health, { silent, thin }) {
   const cards = [...kinds.values()].map(([first, ...same]) =>
     h(first.warning ? "div.card.reason.warning" : "div.card.reason", {},
       h("p", {}, h("strong", {}, subjectOf(first), ": "), visible(first.detail)),
-      same.length > 0 && h("p", {}, "Likewise: ", same.slice(0, 8).map((one, at) => [at > 0 && ", ", named(one)]), same.length > 8 && " and more"),
+      same.length > 0 && likewise(first, same),
       first.next && h("p.quiet", {}, "Next: ", prose(first.next))));
   return h("section.reasons", {}, cards, silent + thin > 0 && h("p", {},
     silent > 0 && `${some(silent, "partition has", "partitions have")} no leader. `,

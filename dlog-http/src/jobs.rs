@@ -7,12 +7,14 @@ use super::topics::parsed_within;
 use dlog_client::v1::JobState;
 use dlog_core::limits::{KIB, MIB};
 use dlog_format::show::queue::{ListedJobJson, ReportJson};
-use dlog_jobs::{Change, Jobs, Known, Plan, Report};
+use dlog_jobs::{Change, Goal, Jobs, Known, Plan, Reasons, Report};
 use serde::{Deserialize, Serialize};
 use std::time::Instant;
 use utoipa::ToSchema;
 
 pub const STATES: &[&str] = &["dead", "delayed", "locked", "dying"];
+pub const ORDERS: &[&str] = &["offset", "newest"];
+pub const DISCARDED_STATES: &[&str] = &["dead", "delayed"];
 pub const LIMIT_MAX: u32 = 200;
 pub const VALUE_BYTES_MAX: u32 = 16 * KIB as u32;
 /// Enough for about 300,000 ranges of jobs.
@@ -24,8 +26,23 @@ pub struct JobListJson<'a> {
     jobs: Vec<ListedJobJson<'a>>,
     /// Whether there is a further page
     more: bool,
-    /// Whether jobs may be missing, since their topics are forbidden, or their letters can't be read
+    /// Whether jobs may be missing, since their topics are forbidden, their letters can't be read, or
+    /// a reason was asked for and theirs is unknown
     incomplete: bool,
+    /// With order=newest: the reasons of all dead jobs, the most frequent first
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(inline, nullable = false)]
+    reasons: Option<Vec<ReasonJson>>,
+    /// With order=newest: the dead jobs whose reasons the queue no longer has, or only letters do
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    without_reason: Option<u64>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct ReasonJson {
+    reason: String,
+    jobs: u64,
 }
 
 /// With `planned`, the answer of a dry run.
@@ -53,31 +70,53 @@ pub async fn list(mut call: Call) -> HttpResult {
     let skip = u64::from(call.query.number("skip", 0..=u32::MAX)?.unwrap_or(0));
     let limit = call.query.number("limit", 1..=LIMIT_MAX)?.unwrap_or(50);
     let value_max = call.query.number("value_max", 0..=VALUE_BYTES_MAX)?.unwrap_or(KIB as u32);
+    let (is_newest_first, reason) = (call.query.choice("order", ORDERS)? == "newest", call.query.one("reason")?);
     call.query.end()?;
-    let known = Known::find(&call.admin(), &queue, state, skip + u64::from(limit) + 1).await?;
-    let (hidden, mut all) = (known.hidden, Jobs::open(&call.caller.client, known).await);
+    let needs_all = is_newest_first || reason.is_some();
+    if needs_all && state != JobState::Dead {
+        return Err(Problem::invalid("order=newest and reason apply only to state=dead"));
+    }
+    let enough = if needs_all { u64::MAX } else { skip + u64::from(limit) + 1 };
+    let mut known = Known::find(&call.admin(), &queue, state, enough).await?;
+    let counted = is_newest_first.then(|| known.reasons());
+    let left_out = reason.and_then(|reason| known.keep_reason(&reason));
+    let (client, hidden) = (&call.caller.client, known.hidden);
+    let mut all =
+        if is_newest_first { Jobs::open_newest_first(client, known).await } else { Jobs::open(client, known).await };
     all.skip(skip).await?;
     let page = all.page(limit as usize, Some(value_max as usize)).await?;
     let more = all.next().await?.is_some();
-    let (jobs, incomplete) = (page.iter().map(ListedJobJson::new).collect(), hidden > 0 || all.failure.is_some());
-    Ok(HttpResponse::json(&JobListJson { jobs, more, incomplete }))
+    let reasons =
+        |Reasons { counts, .. }| counts.into_iter().map(|(reason, jobs)| ReasonJson { reason, jobs }).collect();
+    Ok(HttpResponse::json(&JobListJson {
+        jobs: page.iter().map(ListedJobJson::new).collect(),
+        more,
+        incomplete: hidden > 0 || all.failure.is_some() || left_out.is_some(),
+        without_reason: counted.as_ref().map(|counted| counted.without),
+        reasons: counted.map(reasons),
+    }))
 }
 
 pub async fn retry(mut call: Call) -> HttpResult {
     let overwrites = call.query.switch("overwrite")?;
-    change(call, false, overwrites).await
+    change(call, Goal::Retry, overwrites).await
 }
 
-pub async fn discard(call: Call) -> HttpResult {
-    change(call, true, false).await
+pub async fn discard(mut call: Call) -> HttpResult {
+    let is_delayed = call.query.choice("state", DISCARDED_STATES)? == "delayed";
+    change(call, if is_delayed { Goal::DiscardDelayed } else { Goal::Discard }, false).await
 }
 
-async fn change(mut call: Call, discards: bool, overwrites: bool) -> HttpResult {
+async fn change(mut call: Call, goal: Goal, overwrites: bool) -> HttpResult {
     let queue = call.name_in_path_or_query("queue")?;
     let chosen: Result<Vec<_>, _> = call.query.all("job").iter().map(|text| dlog_jobs::place(text)).collect();
     let chosen = chosen.map_err(|why| Problem::invalid(format!("job: {why}")))?;
     let (is_all, is_dry_run) = (call.query.switch("all")?, call.query.switch("dry_run")?);
     let is_planned = call.query.switch("planned")?;
+    let reason = call.query.one("reason")?;
+    if reason.is_some() && (!is_all || goal == Goal::DiscardDelayed) {
+        return Err(Problem::invalid("reason chooses among all dead jobs, so it needs all=true"));
+    }
     let mut plan = None;
     if is_planned && !is_dry_run {
         let body: PlanJson = parsed_within(&mut call, PLAN_BYTES_MAX).await?;
@@ -93,8 +132,17 @@ async fn change(mut call: Call, discards: bool, overwrites: bool) -> HttpResult 
     let is_stopped = &|| Instant::now() > end;
     let (client, jobs) = (&call.caller.client, (!is_all).then_some(&chosen[..]));
     let mut report = Report::default();
-    let change =
-        Change { client, queue: &queue, jobs, plan: plan.as_ref(), discards, is_dry_run, overwrites, is_stopped };
+    let change = Change {
+        client,
+        queue: &queue,
+        jobs,
+        reason: reason.as_deref(),
+        plan: plan.as_ref(),
+        goal,
+        is_dry_run,
+        overwrites,
+        is_stopped,
+    };
     match change.run(&mut report).await {
         Err(error) if report.count() == 0 || (is_planned && is_dry_run) => return Err(error.into()),
         Err(error) => report.problems.push(error.to_string()),

@@ -188,7 +188,8 @@ pub async fn renew(call: Call) -> HttpResult {
 
 pub async fn release(mut call: Call) -> HttpResult {
     let delay = call.query.read("delay", units::duration)?;
-    settle(call, delay.map_or(Verdict::Release, Verdict::ReleaseAfter)).await
+    let reason = call.query.one("reason")?.unwrap_or_default();
+    settle(call, Verdict::release(delay, reason)).await
 }
 
 pub async fn reject(mut call: Call) -> HttpResult {

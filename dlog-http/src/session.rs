@@ -34,6 +34,13 @@ pub struct SessionJson<'a> {
     read: Vec<&'a str>,
     write: Vec<&'a str>,
     admin: Vec<&'a str>,
+    /// The same for the groups and queues that the user may use, change, and delete
+    #[schema(required = false)]
+    group: Vec<&'a str>,
+    #[schema(required = false)]
+    group_alter: Vec<&'a str>,
+    #[schema(required = false)]
+    group_delete: Vec<&'a str>,
     /// Whether there is a login to end
     logout: bool,
 }
@@ -96,8 +103,8 @@ pub async fn show(call: Call) -> HttpResult {
     call.query.end()?;
     let me = call.caller.client.security().who_am_i().await?;
     let role = if me.closed { &me.role } else { "admin" };
-    let topics = |wanted: Operation| -> Vec<&str> {
-        let grants = me.grants.iter().filter(|grant| grant.resource() == Resource::Topic);
+    let patterns = |resource: Resource, wanted: Operation| -> Vec<&str> {
+        let grants = me.grants.iter().filter(|grant| grant.resource() == resource);
         let granted = grants.filter(|grant| [wanted, Operation::All].contains(&grant.operation()));
         if role == "admin" { vec!["*"] } else { granted.map(|grant| &*grant.pattern).collect() }
     };
@@ -106,9 +113,12 @@ pub async fn show(call: Call) -> HttpResult {
         closed: me.closed,
         user: Some(me.user.as_str()).filter(|user| !user.is_empty()),
         role: Some(role).filter(|role| !role.is_empty()),
-        read: topics(Operation::Read),
-        write: topics(Operation::Write),
-        admin: topics(Operation::All),
+        read: patterns(Resource::Topic, Operation::Read),
+        write: patterns(Resource::Topic, Operation::Write),
+        admin: patterns(Resource::Topic, Operation::All),
+        group: patterns(Resource::Group, Operation::Read),
+        group_alter: patterns(Resource::Group, Operation::AlterConfigs),
+        group_delete: patterns(Resource::Group, Operation::Delete),
         logout: me.closed && call.gateway.cookie.needs_tls,
     }))
 }

@@ -11,14 +11,24 @@ use dlog_client::v1::{DeadJobsChange, JobRange, JobState, LetterChange, LetterRa
 use dlog_client::{Client, Error};
 use std::collections::BTreeSet;
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Goal {
+    Retry,
+    Discard,
+    /// Gives up jobs that wait for a delivery, in place of dead ones.
+    DiscardDelayed,
+}
+
 pub struct Change<'a> {
     pub client: &'a Client,
     pub queue: &'a str,
-    /// The places of jobs, or of their letters. `None` stands for all dead jobs.
+    /// The places of jobs, or of their letters. `None` stands for all.
     pub jobs: Option<&'a [Name]>,
+    /// Only the jobs that have died for this reason.
+    pub reason: Option<&'a str>,
     /// With the plan of a dry run, jobs that have died since stay as they are.
     pub plan: Option<&'a Plan>,
-    pub discards: bool,
+    pub goal: Goal,
     pub is_dry_run: bool,
     /// Whether a letter may go back to a compacted topic.
     pub overwrites: bool,
@@ -58,9 +68,13 @@ impl Change<'_> {
     /// can be repeated.
     pub async fn run(&self, report: &mut Report) -> Result<Plan, Error> {
         report.dry_run = self.is_dry_run;
-        let mut known = Known::find(&self.client.admin(), self.queue, JobState::Dead, u64::MAX).await?;
+        let state = if self.goal == Goal::DiscardDelayed { JobState::Delayed } else { JobState::Dead };
+        let mut known = Known::find(&self.client.admin(), self.queue, state, u64::MAX).await?;
+        if let Some(reason) = self.reason {
+            report.problems.extend(known.keep_reason(reason));
+        }
         if let Some(names) = self.jobs {
-            known = choose(self.client, known, names, &mut report.problems).await?;
+            known = choose(self, known, names, &mut report.problems).await?;
         } else if known.hidden > 0 {
             report
                 .problems
@@ -69,15 +83,19 @@ impl Change<'_> {
         if let Some(plan) = self.plan {
             plan.restrict(&mut known);
         }
+        if self.goal == Goal::DiscardDelayed {
+            report.discarded += self.discard_delayed(&known.jobs).await?;
+            return Ok(Plan::of(&known));
+        }
         // This comes before any change, so that the letters of jobs that die again are left alone.
         let mut partitions = Partitions::default();
-        let to_retry = known.ranges().chain(&known.counted).filter(|_| !self.discards);
+        let to_retry = known.ranges().chain(&known.counted).filter(|_| !self.discards());
         partitions.ask(self.client, to_retry.chain(&known.unread).collect()).await;
         let failure_of_unread = partitions.remove_failed(&mut known.unread);
         known.unread = known.unread.iter().flat_map(|letters| inside(partitions.written.divide(letters))).collect();
         let plan = Plan::of(&known);
         let mut gone = Vec::new();
-        if self.discards {
+        if self.discards() {
             self.discard(&mut known, report).await?;
         } else {
             gone = self.retry(&mut known, &partitions, report).await?;
@@ -93,6 +111,17 @@ impl Change<'_> {
         pass.run(known.unread, Kind::Unread).await?;
         pass.finish().await;
         Ok(plan)
+    }
+
+    pub(crate) fn discards(&self) -> bool {
+        self.goal != Goal::Retry
+    }
+
+    async fn discard_delayed(&self, jobs: &[JobRange]) -> Result<u64, Error> {
+        if self.is_dry_run {
+            return Ok(jobs.iter().map(length).sum());
+        }
+        self.client.admin().discard_delayed_jobs(self.queue, jobs).await
     }
 
     async fn apply(

@@ -4,9 +4,9 @@
 //! that can be another dead job's offset too. Such a name is refused.
 
 use crate::ranges::{Offsets, inside, pair};
-use crate::{Job, Jobs, Known};
+use crate::{Change, Goal, Job, Jobs, Known};
+use dlog_client::Error;
 use dlog_client::v1::{JobRange, LetterRange};
-use dlog_client::{Client, Error};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A topic, a partition and an offset.
@@ -33,10 +33,15 @@ fn text((topic, partition, offset): &Name) -> String {
 }
 
 /// Returns only the named jobs, and adds why some names have none.
-pub async fn choose(client: &Client, known: Known, names: &[Name], problems: &mut Vec<String>) -> Result<Known, Error> {
+pub async fn choose(
+    change: &Change<'_>,
+    known: Known,
+    names: &[Name],
+    problems: &mut Vec<String>,
+) -> Result<Known, Error> {
     let mut chosen = Known { queue: known.queue.clone(), old_progress: known.old_progress.clone(), ..Known::default() };
     let mut by_name = BTreeMap::from_iter(names.iter().map(|name| (name.clone(), Vec::new())));
-    let mut candidates = Jobs::open(client, candidates(known, names)).await;
+    let mut candidates = Jobs::open(change.client, candidates(known, names)).await;
     while let Some(job) = candidates.next().await? {
         let job = Job { record: None, ..job };
         for place in job.letter.iter().chain([&job.place]) {
@@ -60,7 +65,11 @@ pub async fn choose(client: &Client, known: Known, names: &[Name], problems: &mu
     match candidates.failure {
         _ if missing == 0 => {}
         Some(error) => problems.push(format!("{missing} of these jobs may be in letters that can't be read: {error}")),
-        None => problems.push(format!("{missing} of these jobs are not dead")),
+        None => problems.push(match change.goal {
+            Goal::Retry => format!("{missing} of these jobs are not dead"),
+            Goal::Discard => format!("{missing} of these jobs are not dead; --delayed discards those that wait"),
+            Goal::DiscardDelayed => format!("{missing} of these jobs are not delayed"),
+        }),
     }
     Ok(chosen)
 }

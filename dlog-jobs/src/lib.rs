@@ -14,15 +14,17 @@ mod partitions;
 mod pass;
 mod plan;
 mod ranges;
+mod reasons;
 mod records;
 pub mod redrive;
 mod sender;
 
 pub use bookkeeping::{delete_group, without_bookkeeping};
-pub use changing::{Change, Report};
+pub use changing::{Change, Goal, Report};
 pub use choosing::place;
 pub use known::Known;
 pub use listing::{Job, Jobs};
 pub use plan::Plan;
 pub use ranges::{follows, pair};
+pub use reasons::Reasons;
 pub use sender::compacts;

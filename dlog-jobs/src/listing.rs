@@ -2,7 +2,8 @@
 
 use crate::Known;
 use crate::partitions::Partitions;
-use crate::ranges::{length, part};
+use crate::ranges::length;
+use crate::reasons::Neighbours;
 use crate::records::Records;
 use bytes::Bytes;
 use dlog_client::v1::{Death, JobRange};
@@ -30,8 +31,9 @@ pub struct Job {
 pub struct Jobs {
     client: Client,
     queue: String,
-    /// Each range with its letters.
-    ranges: VecDeque<(JobRange, Option<JobRange>)>,
+    ranges: VecDeque<Neighbours>,
+    /// Whether the jobs of each range come from its end.
+    is_newest_first: bool,
     /// The deaths in each partition, the newest first, and their lowest offset.
     deaths: BTreeMap<(u64, u32), (u64, Vec<Death>)>,
     unread: Records,
@@ -72,7 +74,19 @@ impl Job {
 }
 
 impl Jobs {
+    /// The jobs by their places.
     pub async fn open(client: &Client, known: Known) -> Jobs {
+        let ranges = known.neighbours().collect();
+        Jobs::with_ranges(client, known, ranges).await
+    }
+
+    /// Dead jobs, the newest first. Those that the queue knows only by their letters come last.
+    pub async fn open_newest_first(client: &Client, known: Known) -> Jobs {
+        let ranges = known.newest_first().collect();
+        Jobs { is_newest_first: true, ..Jobs::with_ranges(client, known, ranges).await }
+    }
+
+    async fn with_ranges(client: &Client, known: Known, ranges: VecDeque<Neighbours>) -> Jobs {
         let mut deaths = BTreeMap::<_, (u64, Vec<Death>)>::new();
         for death in known.deaths {
             let (topic, partition, first) = death.jobs.as_ref().map(key).unwrap_or_default();
@@ -80,20 +94,27 @@ impl Jobs {
             *lowest = first.min(*lowest);
             all.push(death);
         }
-        let with_letters = known.remembered.into_iter().filter_map(|range| Some((range.jobs?, range.letters)));
-        let ranges = known.jobs.into_iter().map(|jobs| (jobs, None)).chain(with_letters).collect();
         let (mut letters, mut partitions) = ([known.counted, known.unread].concat(), Partitions::default());
         partitions.ask(client, letters.iter().collect()).await;
         let failure = partitions.remove_failed(&mut letters);
         let unread = Records::new(client, letters);
-        Jobs { client: client.clone(), queue: known.queue, ranges, deaths, unread, partitions, failure }
+        Jobs {
+            client: client.clone(),
+            queue: known.queue,
+            ranges,
+            is_newest_first: false,
+            deaths,
+            unread,
+            partitions,
+            failure,
+        }
     }
 
     pub async fn skip(&mut self, mut count: u64) -> Result<(), Error> {
         while count > 0
-            && let Some((jobs, _)) = self.take(count)
+            && let Some(taken) = self.take(count)
         {
-            count -= length(&jobs);
+            count -= length(&taken.jobs);
         }
         while count > 0 && self.next_letter().await?.is_some() {
             count -= 1;
@@ -102,21 +123,25 @@ impl Jobs {
     }
 
     /// At most `count` jobs of the next range.
-    fn take(&mut self, count: u64) -> Option<(JobRange, Option<JobRange>)> {
-        let (jobs, letters) = self.ranges.front_mut()?;
-        let count = count.min(length(jobs));
-        let cut = |range: &mut JobRange| {
-            range.first += count;
-            part(range, range.first - count..range.first)
+    fn take(&mut self, count: u64) -> Option<Neighbours> {
+        let whole = self.ranges.pop_front()?;
+        let (JobRange { first, end, .. }, count) = (&whole.jobs, count.min(length(&whole.jobs)));
+        let (taken, rest) = if self.is_newest_first {
+            (end - count..*end, *first..end - count)
+        } else {
+            (*first..first + count, first + count..*end)
         };
-        let taken = (cut(jobs), letters.as_mut().map(cut));
-        self.ranges.pop_front_if(|(jobs, _)| length(jobs) == 0);
-        Some(taken)
+        if !rest.is_empty() {
+            self.ranges.push_front(whole.part(rest));
+        }
+        Some(whole.part(taken))
     }
 
     /// The next job, without what only a read of its record or letter tells.
     pub async fn next(&mut self) -> Result<Option<Job>, Error> {
-        let Some((mut place, letter)) = self.take(1) else { return self.next_letter().await };
+        let Some(Neighbours { jobs: mut place, letters: letter }) = self.take(1) else {
+            return self.next_letter().await;
+        };
         let deaths = self.deaths.get(&(place.topic_id, place.partition)).filter(|(lowest, _)| *lowest <= place.first);
         let has_it =
             |death: &&Death| death.jobs.as_ref().is_some_and(|jobs| (jobs.first..jobs.end).contains(&place.first));

@@ -115,7 +115,7 @@ impl<'a> Pass<'a> {
 
     /// Reports what a real run would do.
     async fn count(&mut self, batch: &[Read]) {
-        if self.change.discards {
+        if self.change.discards() {
             self.report.discarded += own(batch).len() as u64;
         } else {
             self.send(batch, &own(batch)).await;
@@ -124,7 +124,7 @@ impl<'a> Pass<'a> {
 
     async fn redrive(&mut self, batch: &[Read], letters: Vec<Letter>) -> Result<(), Error> {
         let (admin, queue) = (self.change.client.admin(), self.change.queue);
-        let action = if self.change.discards { Action::Discard } else { Action::Retry };
+        let action = if self.change.discards() { Action::Discard } else { Action::Retry };
         let (mut redrive, mut step) = Redrive::begin(action, letters);
         let mut settled = Ok(());
         loop {
@@ -150,13 +150,13 @@ impl<'a> Pass<'a> {
     async fn redrive_in_order(&mut self, batch: &[Read], progress: &OldProgress) -> Result<(), Error> {
         let own = own(batch);
         let mut offsets = Vec::from_iter(batch.iter().map(|(found, _)| (found.covered.clone(), true)));
-        if !self.change.discards {
+        if !self.change.discards() {
             for (index, is_acknowledged) in own.iter().zip(self.send(batch, &own).await) {
                 offsets[*index].1 = is_acknowledged;
             }
         }
         progress.settle(&self.change.client.admin(), offsets).await?;
-        if self.change.discards {
+        if self.change.discards() {
             self.report.discarded += own.len() as u64;
         }
         Ok(())

@@ -129,8 +129,8 @@ fn the_descriptor_has_every_service() {
     let set = prost_types::FileDescriptorSet::decode(crate::FILE_DESCRIPTOR_SET).expect("own bytes");
     let mut names: Vec<&str> = set.file.iter().flat_map(|file| &file.service).map(|service| service.name()).collect();
     names.sort_unstable();
-    let all = "Admin Cluster Copies DeadJobs Defaults Groups Ids Jobs Kv LetterPeer Log Members Peer QueuePeer Queues \
-               RecoveryPeer RelayPeer Replicas Security Transactions";
+    let all = "Admin Cluster Copies DeadJobs Defaults DelayedJobs Groups Ids Jobs Kv LetterPeer Log Members Peer \
+               QueuePeer Queues RecoveryPeer RelayPeer Replicas Security Transactions";
     assert_eq!(names.join(" "), all);
 }
 

@@ -42,6 +42,8 @@ bounded! {
     replicas_client, replicas_server: replicas_client::ReplicasClient, replicas_server::ReplicasServer, Replicas;
     queues_client, queues_server: queues_client::QueuesClient, queues_server::QueuesServer, Queues;
     dead_jobs_client, dead_jobs_server: dead_jobs_client::DeadJobsClient, dead_jobs_server::DeadJobsServer, DeadJobs;
+    delayed_jobs_client, delayed_jobs_server:
+        delayed_jobs_client::DelayedJobsClient, delayed_jobs_server::DelayedJobsServer, DelayedJobs;
     jobs_client, jobs_server: jobs_client::JobsClient, jobs_server::JobsServer, Jobs;
     letter_peer_client, letter_peer_server: letter_peer_client::LetterPeerClient, letter_peer_server::LetterPeerServer, LetterPeer;
     queue_peer_client, queue_peer_server: queue_peer_client::QueuePeerClient, queue_peer_server::QueuePeerServer, QueuePeer;

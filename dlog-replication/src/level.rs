@@ -161,6 +161,8 @@ pub const LEVEL_OF_RESTORE_NOTES: u32 = 9;
 pub const LEVEL_OF_KAFKA_4_4: u32 = 9;
 /// The level from which every log gets the best spread over racks, and leaders can prefer some.
 pub const LEVEL_OF_RACKS: u32 = 9;
+/// The level from which queues can be ordered, delay jobs for their producers, and discard delayed ones.
+pub const LEVEL_OF_SCHEDULING: u32 = 9;
 /// A node that supports this level takes runs of repeated heartbeats, whatever the cluster's level is.
 pub const LEVEL_OF_HEARTBEAT_RUNS: u32 = 9;
 

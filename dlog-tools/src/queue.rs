@@ -4,6 +4,7 @@ mod commands;
 mod dead;
 mod descendants;
 mod jobs;
+mod last_line;
 mod work;
 
 use super::each::{self, each};
@@ -53,6 +54,9 @@ pub enum QueueCommand {
         /// Wait this long instead of the queue's retry delay, at most 7d
         #[arg(long, value_name = "DURATION", value_parser = units::duration)]
         delay: Option<Duration>,
+        /// Why they have failed, at most 256 bytes; it is kept for a job that dies of this release
+        #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+        reason: String,
     },
     /// Declare jobs dead, so that only `retry` redelivers them
     Reject {
@@ -74,10 +78,14 @@ pub enum QueueCommand {
         #[arg(long)]
         overwrite: bool,
     },
-    /// Give up dead jobs
+    /// Give up dead or delayed jobs
+    #[command(mut_arg("dead", |dead| dead.required_unless_present("delayed")))]
     Discard {
         #[command(flatten)]
         dead: dead::DeadArgs,
+        /// Give up jobs that wait for a delivery, in place of dead ones: those of --job, or else all
+        #[arg(long, conflicts_with_all = ["dead", "reason"])]
+        delayed: bool,
         #[command(flatten)]
         confirm: Confirm,
     },
@@ -165,13 +173,11 @@ pub fn run(command: QueueCommand) -> anyhow::Result<Exit> {
         QueueCommand::Describe(args) => runtime::run_until_interrupted(describe(args)),
         QueueCommand::Jobs(args) => runtime::run_until_interrupted(dead::list(args)),
         QueueCommand::Retry { dead, overwrite } => dead::retry(&dead, overwrite),
-        QueueCommand::Discard { dead, confirm } => dead::discard(&dead, confirm),
+        QueueCommand::Discard { dead, delayed, confirm } => dead::discard(&dead, delayed, confirm),
         QueueCommand::Work(args) => runtime::run(work::work(args)),
         QueueCommand::Take(args) => runtime::run_until_interrupted(jobs::take(args)),
         QueueCommand::Accept(receipts) => receipts.settle(&Verdict::Accept),
-        QueueCommand::Release { receipts, delay } => {
-            receipts.settle(&delay.map_or(Verdict::Release, Verdict::ReleaseAfter))
-        }
+        QueueCommand::Release { receipts, delay, reason } => receipts.settle(&Verdict::release(delay, reason)),
         QueueCommand::Reject { receipts, reason } => receipts.settle(&Verdict::Reject(reason)),
         QueueCommand::Renew(receipts) => receipts.settle(&Verdict::Renew),
     }

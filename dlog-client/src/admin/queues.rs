@@ -171,6 +171,22 @@ impl Admin {
         Ok(changed)
     }
 
+    /// Finishes those of these jobs that wait for a delivery, and returns their number. After an error,
+    /// some may be finished, and the call can be repeated.
+    ///
+    /// # Errors
+    /// As [`Admin::describe_queue`]; `unsupported` until the upgrade to version 0.8 is finished.
+    pub async fn discard_delayed_jobs(&self, queue: &str, jobs: &[v1::JobRange]) -> Result<u64, Error> {
+        let mut discarded = 0;
+        for some in jobs.chunks(RANGES_AT_ONCE) {
+            let jobs = some.iter().map(|jobs| v1::JobRange { topic: String::new(), ..jobs.clone() }).collect();
+            let request = message!(DiscardDelayedRequest { queue: queue.to_owned(), jobs: jobs });
+            let answer = ask!(self, "discarding the jobs", Retry::Always, delayed_jobs_client.discard(request));
+            discarded += answer.map_err(|error| error.of_version("that can't discard delayed jobs"))?.discarded;
+        }
+        Ok(discarded)
+    }
+
     async fn ask_for_queue(&self, queue: &str, definition_only: bool) -> Result<v1::DescribeQueueResponse, Error> {
         let request = v1::DescribeQueueRequest { queue: queue.to_owned(), definition_only };
         let answer = ask!(self, "describing the queue", Retry::Always, queues_client.describe(request));

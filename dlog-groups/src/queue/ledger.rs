@@ -214,6 +214,16 @@ impl Ledger {
         self.drop_dead_below(step, log_start);
     }
 
+    /// Finishes the jobs among these offsets that wait for a delivery, and returns their number.
+    pub(super) fn finish_waiting(&mut self, step: &mut Step<'_>, offsets: Range<u64>) -> u64 {
+        let before = self.runs.waiting.jobs;
+        let waiting = self.runs.within(offsets).filter(|(_, jobs)| matches!(jobs.state, State::Waiting(_)));
+        for part in Vec::from_iter(waiting.map(|(part, _)| part)) {
+            self.runs.replace(step, part, None);
+        }
+        before - self.runs.waiting.jobs
+    }
+
     /// How many more jobs may be locked.
     fn room(&self, step: &Step<'_>) -> u64 {
         u64::from(step.settings.max_locked).saturating_sub(self.runs.locked.jobs)

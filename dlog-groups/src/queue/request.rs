@@ -42,6 +42,11 @@ pub enum Request {
         change: DeadChange,
         spans: Vec<Span>,
     },
+    /// Finishes the jobs that wait in these spans. Answered with [`Answer::Changed`].
+    DiscardDelayed {
+        queue: String,
+        spans: Vec<Span>,
+    },
     /// Answered with [`Answer::Letters`]: the ranges from a letter on, or the first page.
     Letters {
         queue: String,
@@ -86,6 +91,7 @@ impl Request {
             | Request::Exchange(Exchange { queue, .. })
             | Request::Jobs { queue, .. }
             | Request::ChangeDead { queue, .. }
+            | Request::DiscardDelayed { queue, .. }
             | Request::Letters { queue, .. }
             | Request::ChangeLetters { queue, .. }
             | Request::CountLetters { queue, .. }

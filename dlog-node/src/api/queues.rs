@@ -30,7 +30,7 @@ use dlog_groups::request::NAME_BYTES_MAX;
 use dlog_groups::{GroupError, Request as GroupRequest};
 use dlog_protocol::status::from_status;
 use dlog_protocol::v1::QueueMessage;
-use dlog_replication::level::LEVEL_OF_QUEUES;
+use dlog_replication::level::{LEVEL_OF_QUEUES, LEVEL_OF_SCHEDULING};
 use lines::Lines;
 use prost::Message;
 use std::sync::Arc;
@@ -79,6 +79,14 @@ impl QueueApi {
     async fn check_may_exist(&self, queue: &str) -> Result<(), ErrorDetail> {
         self.check_usable(queue).await?;
         if self.groups.is_unused().await? { Err(unknown_queue(queue)) } else { Ok(()) }
+    }
+
+    async fn check_schedules(&self, what: &str) -> Result<(), ErrorDetail> {
+        if self.groups.metadata().has_level(LEVEL_OF_SCHEDULING).await? {
+            return Ok(());
+        }
+        let text = format!("{what} needs version 0.8 on all nodes; then run `dlog cluster finish-upgrade`");
+        Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text))
     }
 
     /// Sends a client's request to a coordinator on this node. One that changes a queue is checked and audited.

@@ -193,7 +193,7 @@ fn uncopied(queue: &str, MeasuredQueue { described, .. }: &MeasuredQueue) -> Opt
     let why = &described.partitions.iter().find(|partition| !partition.trouble.is_empty())?.trouble;
     let detail = format!("{} dead jobs can't be copied to its dead-letter topic: {why}", described.jobs?.dying);
     let alter = text::command("dlog queue alter", &[queue], "--dead-letter TOPIC");
-    Some(("queue_dead_letters_wait", detail, format!("remove that cause, or choose another topic: {alter}")))
+    Some(("queue_dead_letters_wait", detail, format!("remove that cause, or choose another topic: `{alter}`")))
 }
 
 fn full(queue: &str, MeasuredQueue { described, .. }: &MeasuredQueue) -> Option<Warning> {
@@ -202,7 +202,11 @@ fn full(queue: &str, MeasuredQueue { described, .. }: &MeasuredQueue) -> Option<
         "it hands out only retries, since its coordinator keeps too many unfinished jobs: {delayed} of its own are delayed, and {dying} dying"
     );
     let describe = text::command("dlog queue describe", &[queue], "");
-    Some(("queue_full", detail, format!("find out why jobs fail, and let workers finish them; {describe} counts them")))
+    Some((
+        "queue_full",
+        detail,
+        format!("find out why jobs fail, and let workers finish them; `{describe}` counts them"),
+    ))
 }
 
 fn lost(_: &str, MeasuredQueue { described, .. }: &MeasuredQueue) -> Option<Warning> {
@@ -227,7 +231,9 @@ fn dropped(queue: &str, measured: &MeasuredQueue) -> Option<Warning> {
     let settings = &measured.described.definition.as_ref()?.settings;
     let cure = match settings.get(dlog_core::queue::settings::DEAD_LETTER).filter(|topic| !topic.is_empty()) {
         Some(topic) => format!("retry dead jobs sooner, or increase the retention of topic {topic}"),
-        None => format!("{} copies all later ones", text::command("dlog queue alter", &[queue], "--dead-letter TOPIC")),
+        None => {
+            format!("`{}` copies all later ones", text::command("dlog queue alter", &[queue], "--dead-letter TOPIC"))
+        }
     };
     Some(("queue_dropped_jobs", detail, format!("{cure}; this warning ends a day after the last")))
 }
@@ -238,7 +244,7 @@ fn dead(queue: &str, measured: &MeasuredQueue) -> Option<Warning> {
         detail += &format!(", and knows {} of them only by their letters", measured.counted);
     }
     let [retry, discard] = ["dlog queue retry", "dlog queue discard"].map(|it| text::command(it, &[queue], "--dead"));
-    Some(("queue_dead_jobs", detail, format!("remove the cause, and run {retry}; or give them up with {discard}")))
+    Some(("queue_dead_jobs", detail, format!("remove the cause, and run `{retry}`; or give them up with `{discard}`")))
 }
 
 fn uncounted(queue: &str, measured: &MeasuredQueue) -> Option<Warning> {
@@ -248,7 +254,7 @@ fn uncounted(queue: &str, measured: &MeasuredQueue) -> Option<Warning> {
     Some((
         "queue_dead_letters_uncounted",
         detail,
-        format!("if this lasts, remove that cause; {list} reads all letters"),
+        format!("if this lasts, remove that cause; `{list}` reads all letters"),
     ))
 }
 
@@ -256,5 +262,5 @@ fn behind(queue: &str, measured: &MeasuredQueue) -> Option<Warning> {
     let age_ms = Some(wall_clock().0.saturating_sub(measured.ready_since_ms?)).filter(|age| *age > BEHIND_AFTER_MS)?;
     let detail = format!("its oldest ready job is {} minutes old", age_ms / 60_000);
     let describe = text::command("dlog queue describe", &[queue], "");
-    Some(("queue_behind", detail, format!("start or add workers; {describe} counts the jobs")))
+    Some(("queue_behind", detail, format!("start or add workers; `{describe}` counts the jobs")))
 }

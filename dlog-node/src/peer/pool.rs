@@ -10,6 +10,7 @@ use dlog_protocol::services;
 use dlog_protocol::status::from_status;
 use dlog_protocol::tls::{Connector, TlsClient};
 use dlog_protocol::v1::dead_jobs_client::DeadJobsClient;
+use dlog_protocol::v1::delayed_jobs_client::DelayedJobsClient;
 use dlog_protocol::v1::groups_client::GroupsClient;
 use dlog_protocol::v1::jobs_client::JobsClient;
 use dlog_protocol::v1::letter_peer_client::LetterPeerClient;
@@ -159,6 +160,11 @@ impl PeerPool {
     /// The calls about letters that another node forwards to `node`.
     pub fn dead_jobs(&self, node: NodeId) -> Result<DeadJobsClient<Channel>, ErrorDetail> {
         self.channel(node).map(services::dead_jobs_client)
+    }
+
+    /// The calls about delayed jobs that another node forwards to `node`.
+    pub fn delayed_jobs(&self, node: NodeId) -> Result<DelayedJobsClient<Channel>, ErrorDetail> {
+        self.channel(node).map(services::delayed_jobs_client)
     }
 
     /// The calls that takes and dead letters make at `node`.

@@ -33,6 +33,7 @@ use dlog_protocol::services;
 use dlog_protocol::v1::admin_server::AdminServer;
 use dlog_protocol::v1::cluster_server::ClusterServer;
 use dlog_protocol::v1::dead_jobs_server::SERVICE_NAME as DEAD_JOBS;
+use dlog_protocol::v1::delayed_jobs_server::SERVICE_NAME as DELAYED_JOBS;
 use dlog_protocol::v1::groups_server::GroupsServer;
 use dlog_protocol::v1::ids_server::IdsServer;
 use dlog_protocol::v1::jobs_server::SERVICE_NAME as JOBS;
@@ -212,6 +213,9 @@ impl Services {
             (JOBS, _) => services::jobs_server(QueuesService(Arc::clone(&self.queues))).call(request(message)),
             (DEAD_JOBS, _) => {
                 services::dead_jobs_server(QueuesService(Arc::clone(&self.queues))).call(request(message))
+            }
+            (DELAYED_JOBS, _) => {
+                services::delayed_jobs_server(QueuesService(Arc::clone(&self.queues))).call(request(message))
             }
             (MEMBERS, _) => self.members.clone().call(request(message)),
             (<GroupsServer<GroupsService> as NamedService>::NAME, _) => self.groups.clone().call(request(message)),

@@ -45,6 +45,7 @@ pub(crate) fn entry(path: &str) -> Option<Entry> {
         ("dlog.v1.Queues", "Configure" | "Describe" | "Take" | "Settle" | "ListLocal") => Entry::Login,
         ("dlog.v1.Jobs", "ListJobs" | "ChangeDeadJobs" | "Preset") => Entry::Login,
         ("dlog.v1.DeadJobs", "Describe" | "ListLetters" | "ChangeLetters") => Entry::Login,
+        ("dlog.v1.DelayedJobs", "Discard") => Entry::Login,
         ("dlog.v1.Ids", "Next") => Entry::KnownLogin,
         ("dlog.v1.Security", "WhoAmI") => Entry::Login,
         ("dlog.v1.Security", "DescribeAccess" | "Audit") => Entry::Role(Permission::ADMIN),
@@ -82,7 +83,7 @@ pub fn service_of(path: &str) -> &str {
 }
 
 /// The names under which the services report their health.
-pub const SERVICES: [&str; 15] = [
+pub const SERVICES: [&str; 16] = [
     v1::log_server::SERVICE_NAME,
     v1::admin_server::SERVICE_NAME,
     v1::cluster_server::SERVICE_NAME,
@@ -97,6 +98,7 @@ pub const SERVICES: [&str; 15] = [
     v1::queues_server::SERVICE_NAME,
     v1::jobs_server::SERVICE_NAME,
     v1::dead_jobs_server::SERVICE_NAME,
+    v1::delayed_jobs_server::SERVICE_NAME,
     v1::security_server::SERVICE_NAME,
 ];
 
@@ -122,6 +124,7 @@ mod tests {
             "Queues",
             "Jobs",
             "DeadJobs",
+            "DelayedJobs",
             "Security",
         ];
         assert_eq!(SERVICES.map(String::from), names.map(|name| format!("dlog.v1.{name}")));

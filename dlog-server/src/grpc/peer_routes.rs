@@ -14,8 +14,8 @@ use dlog_node::auth::Caller;
 use dlog_protocol::services;
 use dlog_protocol::v1::peer_server::PeerServer;
 use dlog_protocol::v1::{
-    dead_jobs_server, groups_server, jobs_server, letter_peer_server, members_server, queue_peer_server, queues_server,
-    recovery_peer_server, relay_peer_server, transactions_server,
+    dead_jobs_server, delayed_jobs_server, groups_server, jobs_server, letter_peer_server, members_server,
+    queue_peer_server, queues_server, recovery_peer_server, relay_peer_server, transactions_server,
 };
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -55,6 +55,9 @@ impl PeerRoutes {
             }
             dead_jobs_server::SERVICE_NAME => {
                 self.api.queues().map(|queues| services::dead_jobs_server(QueuesService(queues)).call(request))
+            }
+            delayed_jobs_server::SERVICE_NAME => {
+                self.api.queues().map(|queues| services::delayed_jobs_server(QueuesService(queues)).call(request))
             }
             queue_peer_server::SERVICE_NAME => {
                 self.api.queues().map(|queues| services::queue_peer_server(QueuesService(queues)).call(request))

@@ -1,4 +1,4 @@
-//! The services `Queues`, `Jobs`, `DeadJobs`, `QueuePeer` and `LetterPeer`.
+//! The services `Queues`, `Jobs`, `DeadJobs`, `DelayedJobs`, `QueuePeer` and `LetterPeer`.
 
 use super::callers::caller;
 use super::status::respond;
@@ -6,6 +6,7 @@ use dlog_core::error::ErrorDetail;
 use dlog_node::api::queues::QueueApi;
 use dlog_protocol::dead_letter::BASE_OFFSET_HEADER;
 use dlog_protocol::v1::dead_jobs_server::DeadJobs;
+use dlog_protocol::v1::delayed_jobs_server::DelayedJobs;
 use dlog_protocol::v1::jobs_server::Jobs;
 use dlog_protocol::v1::letter_peer_server::LetterPeer;
 use dlog_protocol::v1::queue_peer_server::QueuePeer;
@@ -74,6 +75,13 @@ impl Jobs for QueuesService {
         request: Request<v1::ChangeDeadJobsRequest>,
     ) -> Answer<v1::ChangeDeadJobsResponse> {
         respond(self.0.context(), self.0.change_dead_jobs(&caller(&request), request.into_inner()).await)
+    }
+}
+
+#[tonic::async_trait]
+impl DelayedJobs for QueuesService {
+    async fn discard(&self, request: Request<v1::DiscardDelayedRequest>) -> Answer<v1::DiscardDelayedResponse> {
+        respond(self.0.context(), self.0.discard_delayed(&caller(&request), request.into_inner()).await)
     }
 }
 

@@ -12,7 +12,7 @@ use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::FileExt;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
-use std::process::{Command, ExitStatus};
+use std::process::{Command, ExitStatus, Stdio};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
@@ -61,7 +61,7 @@ impl Commands {
         Ok(commands)
     }
 
-    pub fn start(&self, words: &[OsString], job: &Job) -> io::Result<Running> {
+    pub fn start(&self, words: &[OsString], job: &Job, errors: Stdio) -> io::Result<Running> {
         // A pipe would end early if this process dies, and the command would take a part for the whole.
         let input = File::from(memfd_create("job", MemfdFlags::CLOEXEC)?);
         input.write_all_at(job.record.value.as_deref().unwrap_or_default(), 0)?;
@@ -74,6 +74,7 @@ impl Commands {
             .envs(identity(job))
             .envs(variables(&job.record))
             .stdin(input)
+            .stderr(errors)
             // A terminal sends Ctrl-C to a whole process group, and the command shall finish its job.
             .process_group(0);
         let mut waiting = self.0.lock().unwrap_or_else(PoisonError::into_inner);

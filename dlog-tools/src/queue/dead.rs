@@ -3,14 +3,14 @@
 use crate::confirm;
 use anyhow::Context;
 use dlog_client::v1::JobState;
-use dlog_core::text::{command, escape};
+use dlog_core::text::{command, escape, flag};
 use dlog_format::cli::args::Confirm;
 use dlog_format::cli::{ClientArgs, Output, runtime};
-use dlog_format::exit::Exit;
+use dlog_format::exit::{Exit, ExitError};
 use dlog_format::show::queue::{ListedJobJson, ReportJson};
 use dlog_format::show::table;
 use dlog_format::{out, units};
-use dlog_jobs::{Change, Job, Jobs, Known, Report};
+use dlog_jobs::{Change, Goal, Job, Jobs, Known, Report};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -36,6 +36,9 @@ pub struct JobsArgs {
     /// Which jobs to list
     #[arg(long, value_enum)]
     state: State,
+    /// Only the dead jobs with exactly this reason, among the newest 1000 deaths
+    #[arg(long, value_name = "TEXT")]
+    reason: Option<String>,
     #[command(flatten)]
     client: ClientArgs,
     #[command(flatten)]
@@ -50,9 +53,12 @@ pub struct DeadArgs {
     /// All of its dead jobs
     #[arg(long, required_unless_present = "jobs")]
     dead: bool,
-    /// Only this dead job, or the job of this letter; can be repeated
+    /// Only this job, or the job of this letter; can be repeated
     #[arg(long = "job", value_name = "TOPIC:PARTITION:OFFSET", value_parser = dlog_jobs::place)]
     jobs: Vec<(String, u32, u64)>,
+    /// Only the dead jobs with exactly this reason, among the newest 1000 deaths
+    #[arg(long, value_name = "TEXT", conflicts_with = "jobs")]
+    reason: Option<String>,
     /// Only say what would be done
     #[arg(long)]
     dry_run: bool,
@@ -63,6 +69,9 @@ pub struct DeadArgs {
 }
 
 pub async fn list(args: JobsArgs) -> anyhow::Result<Exit> {
+    if args.reason.is_some() && args.state != State::Dead {
+        return Err(ExitError::usage("only dead jobs have reasons: give --state dead, or remove --reason"));
+    }
     let (client, queue) = (args.client.connect().await?, args.queue.as_str());
     let cannot = || format!("can't list the jobs of queue {}", escape(queue));
     let state = match args.state {
@@ -71,7 +80,8 @@ pub async fn list(args: JobsArgs) -> anyhow::Result<Exit> {
         State::Locked => JobState::Locked,
         State::Dying => JobState::Dying,
     };
-    let known = Known::find(&client.admin(), queue, state, u64::MAX).await.with_context(cannot)?;
+    let mut known = Known::find(&client.admin(), queue, state, u64::MAX).await.with_context(cannot)?;
+    let left_out = args.reason.as_deref().and_then(|reason| known.keep_reason(reason));
     let (hidden, mut jobs, mut rows) = (known.hidden, Jobs::open(&client, known).await, Vec::new());
     while let Some(page) = Some(jobs.page(JOBS_AT_ONCE, None).await.with_context(cannot)?).filter(|it| !it.is_empty()) {
         if args.output.is_json() {
@@ -90,7 +100,8 @@ pub async fn list(args: JobsArgs) -> anyhow::Result<Exit> {
     if let Some(error) = &jobs.failure {
         out::note(format!("jobs may be missing, since the dead-letter topic can't be read: {error}"));
     }
-    Ok(if hidden > 0 || jobs.failure.is_some() { Exit::Failed } else { Exit::Done })
+    left_out.iter().for_each(out::note);
+    Ok(if hidden > 0 || jobs.failure.is_some() || left_out.is_some() { Exit::Failed } else { Exit::Done })
 }
 
 /// Neighbours with the same history share a row.
@@ -120,32 +131,49 @@ fn cells(Job { place, reason, died_ms, .. }: &Job) -> Vec<String> {
 }
 
 pub fn retry(args: &DeadArgs, overwrites: bool) -> anyhow::Result<Exit> {
-    runtime::run(change(args, false, overwrites, false))
+    runtime::run(change(args, Goal::Retry, overwrites, false))
 }
 
-pub fn discard(args: &DeadArgs, confirmed: Confirm) -> anyhow::Result<Exit> {
+pub fn discard(args: &DeadArgs, is_delayed: bool, confirmed: Confirm) -> anyhow::Result<Exit> {
     let asks = !confirmed.yes && !args.dry_run;
     if asks {
-        let jobs = args.jobs.iter().map(|(topic, partition, offset)| format!("--job {topic}:{partition}:{offset} "));
-        let flags = if args.jobs.is_empty() { "--dead ".to_owned() } else { jobs.collect() };
-        confirm::check_terminal("queue discard", &command("dlog queue discard", &[&args.queue], &(flags + "--yes")))?;
+        let mut flags = Vec::new();
+        if is_delayed {
+            flags.push("--delayed".to_owned());
+        } else if args.jobs.is_empty() {
+            flags.push("--dead".to_owned());
+        }
+        flags.extend(args.jobs.iter().map(|(topic, partition, offset)| format!("--job {topic}:{partition}:{offset}")));
+        flags.extend(args.reason.as_deref().map(|reason| flag("--reason", reason)));
+        let confirmed = command("dlog queue discard", &[&args.queue], &(flags.join(" ") + " --yes"));
+        confirm::check_terminal("queue discard", &confirmed)?;
     }
-    runtime::run(change(args, true, false, asks))
+    runtime::run(change(args, if is_delayed { Goal::DiscardDelayed } else { Goal::Discard }, false, asks))
 }
 
-async fn change(args: &DeadArgs, discards: bool, overwrites: bool, asks: bool) -> anyhow::Result<Exit> {
+/// The verb, its past tense, and the state of the jobs.
+fn words(goal: Goal) -> [&'static str; 3] {
+    match goal {
+        Goal::Retry => ["retry", "retried", "dead"],
+        Goal::Discard => ["discard", "discarded", "dead"],
+        Goal::DiscardDelayed => ["discard", "discarded", "delayed"],
+    }
+}
+
+async fn change(args: &DeadArgs, goal: Goal, overwrites: bool, asks: bool) -> anyhow::Result<Exit> {
     let (queue, shown, is_stopped) = (args.queue.as_str(), escape(&args.queue), AtomicBool::new(false));
-    let cannot = || format!("can't {} the dead jobs of queue {shown}", if discards { "discard" } else { "retry" });
+    let [verb, _, state] = words(goal);
+    let cannot = || format!("can't {verb} the {state} jobs of queue {shown}");
     let client = &args.client.connect().await?;
     let (jobs, stopped) = (Some(&args.jobs[..]).filter(|jobs| !jobs.is_empty()), || is_stopped.load(Ordering::Relaxed));
-    let is_dry_run = args.dry_run;
-    let change = Change { client, queue, jobs, plan: None, discards, is_dry_run, overwrites, is_stopped: &stopped };
+    let (is_dry_run, reason) = (args.dry_run, args.reason.as_deref());
+    let change = Change { client, queue, jobs, reason, plan: None, goal, is_dry_run, overwrites, is_stopped: &stopped };
     let mut plan = None;
     if asks {
         let mut counted = Report::default();
         plan = Some(Change { is_dry_run: true, ..change }.run(&mut counted).await.with_context(cannot)?);
         if counted.count() > 0 {
-            confirm::agreed(&format!("Give up {} dead jobs of queue {shown}?", counted.count())).await?;
+            confirm::agreed(&format!("Give up {} {state} jobs of queue {shown}?", counted.count())).await?;
         }
     }
     let change = Change { plan: plan.as_ref(), ..change };
@@ -162,7 +190,7 @@ async fn change(args: &DeadArgs, discards: bool, overwrites: bool, asks: bool) -
     };
     let exit = if report.problems.is_empty() { Exit::Done } else { Exit::Failed };
     if result.is_ok() || report.count() > 0 {
-        print_report(args, report, discards)?;
+        print_report(args, report, goal)?;
     }
     result.with_context(cannot)?;
     if stopped() {
@@ -172,14 +200,10 @@ async fn change(args: &DeadArgs, discards: bool, overwrites: bool, asks: bool) -
     Ok(exit)
 }
 
-fn print_report(args: &DeadArgs, report: Report, discards: bool) -> anyhow::Result<()> {
-    let verb = match (discards, args.dry_run) {
-        (true, true) => "would discard",
-        (true, false) => "discarded",
-        (false, true) => "would retry",
-        (false, false) => "retried",
-    };
-    out::note(format!("{verb} {} dead jobs of queue {}", report.count(), escape(&args.queue)));
+fn print_report(args: &DeadArgs, report: Report, goal: Goal) -> anyhow::Result<()> {
+    let [verb, past, state] = words(goal);
+    let done = if args.dry_run { format!("would {verb}") } else { past.to_owned() };
+    out::note(format!("{done} {} {state} jobs of queue {}", report.count(), escape(&args.queue)));
     if report.from_letters > 0 {
         out::note(format!("{} of them go from their letters to their topics, as new records", report.from_letters));
     }

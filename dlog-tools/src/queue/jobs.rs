@@ -121,8 +121,8 @@ pub struct Receipts {
 impl Receipts {
     pub fn settle(self, verdict: &Verdict) -> anyhow::Result<Exit> {
         let (delay, reason) = match verdict {
-            Verdict::ReleaseAfter(delay) => (Some(*delay), ""),
-            Verdict::Reject(reason) => (None, reason.as_str()),
+            Verdict::FailAfter(delay, reason) => (Some(*delay), reason.as_str()),
+            Verdict::Fail(reason) | Verdict::Reject(reason) => (None, reason.as_str()),
             _ => (None, ""),
         };
         check_settling(self.receipts.len(), delay, reason).map_err(ExitError::usage)?;

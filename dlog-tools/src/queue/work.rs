@@ -2,6 +2,7 @@
 
 use super::commands::{Commands, Running, Stop};
 use super::jobs::{Taker, TakerArgs};
+use super::last_line::LastLine;
 use crate::consume::sink::is_reader_gone;
 use anyhow::{Context, anyhow};
 use dlog_client::encryption::is_sealed;
@@ -15,6 +16,7 @@ use dlog_format::show::queue::warnings;
 use dlog_format::{out, units};
 use std::ffi::OsString;
 use std::os::unix::process::ExitStatusExt;
+use std::process::Stdio;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -44,6 +46,10 @@ pub struct WorkArgs {
     /// End a command that runs longer, and count that as a failed delivery [default: no limit]
     #[arg(long, value_name = "DURATION", value_parser = job_timeout)]
     job_timeout: Option<Duration>,
+    /// Store the last line that a failed command prints on standard error as the job's reason.
+    /// Nodes keep it unencrypted, and whoever may list the queue's jobs can read it
+    #[arg(long)]
+    reason_from_stderr: bool,
     /// The program and its arguments
     #[arg(value_name = "COMMAND", last = true, required = true)]
     command: Vec<OsString>,
@@ -155,12 +161,13 @@ impl Crew {
             Err(anyhow!("{} is encrypted, and was given back; pass --decrypt-with", name_of(&job)))
         } else {
             let cannot = || format!("can't start {}; its job was given back", args.command[0].display());
-            commands.start(&args.command, &job).with_context(cannot)
+            start_command(args, commands, &job).with_context(cannot)
         };
         match started {
-            Ok(running) => {
+            Ok((running, last_line)) => {
                 let (timeout, follows, ending) = (args.job_timeout, args.follow, self.ending.subscribe());
-                self.running.spawn(Task { queue: queue.clone(), timeout, follows, ending }.finish(job, running));
+                self.running
+                    .spawn(Task { queue: queue.clone(), timeout, follows, ending }.finish(job, running, last_line));
                 Ok(())
             }
             Err(error) => {
@@ -183,6 +190,14 @@ impl Crew {
     }
 }
 
+fn start_command(args: &WorkArgs, commands: &Commands, job: &Job) -> std::io::Result<(Running, Option<LastLine>)> {
+    if !args.reason_from_stderr {
+        return Ok((commands.start(&args.command, job, Stdio::inherit())?, None));
+    }
+    let (last_line, errors) = LastLine::listen()?;
+    Ok((commands.start(&args.command, job, errors.into())?, Some(last_line)))
+}
+
 fn name_of(job: &Job) -> String {
     format!("job {} of {}/{}", job.offset, job.topic, job.partition)
 }
@@ -197,7 +212,7 @@ struct Task {
 
 impl Task {
     /// Waits for a job's command, and settles the job.
-    async fn finish(mut self, job: Job, running: Running) -> Result<Finished, Error> {
+    async fn finish(mut self, job: Job, running: Running, last_line: Option<LastLine>) -> Result<Finished, Error> {
         let (status, stop) = running.wait(&job, self.timeout, &mut self.ending).await;
         let how = match status.map(|status| (status.code(), status.signal())) {
             _ if stop == Some(Stop::Timeout) => "its command ran longer than --job-timeout".to_owned(),
@@ -205,12 +220,18 @@ impl Task {
             Some((_, Some(signal))) => format!("its command was ended by signal {signal}"),
             _ => "its command ended in an unknown way".to_owned(),
         };
+        let line = match last_line {
+            Some(last_line) => last_line.take().await,
+            None => None,
+        };
+        // The last words of a command that was stopped don't say why it failed.
+        let reason = if stop.is_some() { how.clone() } else { line.unwrap_or_else(|| how.clone()) };
         // A command may exit with 0 at SIGTERM, although its job is half done.
         let (verdict, fate) = match status.and_then(|status| status.code()).filter(|_| stop.is_none()) {
             Some(0) => (Verdict::Accept, None),
-            Some(REJECTS) => (Verdict::Reject(how.clone()), Some("is dead")),
+            Some(REJECTS) => (Verdict::Reject(reason), Some("is dead")),
             _ if stop == Some(Stop::Interrupt) || is_reader_gone() => (Verdict::GiveBack, Some("was given back")),
-            _ => (Verdict::Fail(how.clone()), Some(if job.is_last { "is dead" } else { "will come again" })),
+            _ => (Verdict::Fail(reason), Some(if job.is_last { "is dead" } else { "will come again" })),
         };
         let (name, delivery, is_last) = (name_of(&job), job.delivery, job.is_last);
         let settled = self.settle(job, &verdict, stop).await;

@@ -10,6 +10,7 @@ mod logs;
 mod losses;
 mod outages;
 mod production;
+mod reasons;
 mod restored_letters;
 pub mod upgrade;
 mod workers;

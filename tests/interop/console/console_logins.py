@@ -131,6 +131,8 @@ class Closed(InBrowser):
             self.offered("users", "read topic" if user == "anna" else "Not allowed")
             if user == "anna":
                 browser.look("users")
+            may_delete = "Delete" in self.offered("groups/shop.till", "orders / 0")
+            self.assertEqual(may_delete, user in ("anna", "shop"), user)
             found = self.offered("topics", "orders-old") | self.offered("groups", "shop.till")
             found |= self.offered("nodes", "Not allowed" if user == "shop" else "Free disk")
             self.assertEqual((found | self.offered("topics/orders", "Settings")) & everything, wanted, user)

@@ -51,7 +51,7 @@ class Queues(InBrowser):
         browser.press("mail")
         browser.expect("no such mailbox", "<b>bold</b>", "<i>timeout</i>", "Dead-letter topic")
         browser.click("[aria-label='Retry mails / 0 / 6']")
-        browser.expect("This queue alone gets 1 job again")
+        browser.expect("Retry job mails / 0 / 6?", "This queue alone gets 1 job again")
         browser.look("retry")
         browser.press("Retry")
         browser.expect("Retried 1 job.")
@@ -91,14 +91,50 @@ class Queues(InBrowser):
         self.browser.expect("100,000")
         began = time.monotonic()
         self.browser.press("mail")
-        self.browser.expect("job 49")
+        self.browser.expect("job 99999", "job 99950")
         print(f"100,000 dead jobs: the page shows after {time.monotonic() - began:.2f} s")
         self.browser.press("Next page")
-        self.browser.expect("job 99", "51–100")
+        self.browser.expect("job 99900", "51–100")
         self.browser.press("Retry all")
         self.browser.expect("100,000 jobs")
         self.browser.press("Retry")
         self.browser.expect("Retried 100,000 jobs", "This page has no jobs")
+
+    def test_the_newest_deaths_come_first_and_are_counted_by_reason(self):
+        browser = self.browser
+        self.dlog("queue alter mail --dead-letter=")
+        self.dlog("produce mails", stdin=b"job\n" * 1_200)
+        jobs = self.queue("/take?count=1000", {})["jobs"] + self.queue("/take?count=1000", {})["jobs"]
+        for job in jobs:
+            reason = "timeout" if job["offset"] % 100 else "no-mailbox"
+            self.queue(f"/reject?reason={reason}", {"receipts": [job["receipt"]]})
+        browser.open(f"{self.page}/queues/mail")
+        browser.expect("mails / 0 / 1199", "timeout\t990", "no-mailbox\t10", "newest 1,000 deaths\t200")
+        browser.press("no-mailbox")
+        browser.expect("Only the jobs that died of", "mails / 0 / 1100", "mails / 0 / 200")
+        browser.press("Retry all")
+        browser.expect("gets 10 jobs again", "200 dead jobs are left out")
+        browser.press("Retry")
+        until(lambda: self.queue()["ready"] == 10, "they are retried")
+
+    def test_a_value_with_a_schema_is_decoded_and_a_delayed_job_is_discarded(self):
+        browser, schema = self.browser, self.nodes.folder / "mail.avsc"
+        schema.write_text(json.dumps({"type": "record", "name": "Mail", "fields": [{"name": "to", "type": "string"}]}))
+        self.dlog(f"schema add mails-value {schema}")
+        self.dlog("produce mails --schema mails-value", stdin=b'{"to":"dead"}\n{"to":"late"}\n')
+        self.reject(1, "no")
+        self.queue("/release?delay=1h", {"receipts": [self.queue("/take", {})["jobs"][0]["receipt"]]})
+        for _ in "from its record", "from its letter":
+            browser.open(f"{self.page}/queues")
+            browser.press("mail")
+            browser.expect('{"to":"dead"}')
+            self.dlog("topic trim mails --to 1 --yes")
+        browser.press("Delayed")
+        browser.expect('{"to":"late"}')
+        browser.click("[aria-label='Discard mails / 0 / 1']")
+        browser.expect("Discard job mails / 0 / 1?", "gives up 1 job")
+        browser.press("Discard")
+        browser.expect("No job is delayed")
 
     def delete(self, name, *losses):
         self.browser.expect(*losses)

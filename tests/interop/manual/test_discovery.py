@@ -21,6 +21,7 @@ NAMES = (
     "Kv",
     "Copies",
     "Defaults",
+    "DelayedJobs",
     "Replicas",
     "Queues",
     "Jobs",

@@ -1,13 +1,12 @@
 //! The calls of work queues.
 
-use crate::jobs::{JobListJson, LIMIT_MAX, STATES, VALUE_BYTES_MAX};
+use crate::jobs::{DISCARDED_STATES, JobListJson, LIMIT_MAX, ORDERS, STATES, VALUE_BYTES_MAX};
 use crate::openapi::Operation;
 use crate::openapi::parameters::{
     choice, contains, dry_run, listing, number, query, required_text, string, switch, text,
 };
 use crate::queues::{ChangeJson, JobsJson, ReceiptsJson};
-use dlog_format::show::queue::ReportJson;
-use dlog_format::show::queue::{QueueJson, ResultsJson};
+use dlog_format::show::queue::{QueueJson, ReportJson, ResultsJson};
 use utoipa::openapi::Array;
 
 fn by_query(call: Operation) -> Operation {
@@ -54,8 +53,10 @@ pub fn accept_jobs(call: Operation) -> Operation {
 }
 
 pub fn release_jobs(call: Operation) -> Operation {
-    settles(call, "Unlock jobs, so that they come again")
-        .parameters([text("delay", "Instead of the queue's retry delay, like 10m; at most 7d")])
+    settles(call, "Unlock jobs, so that they come again").parameters([
+        text("delay", "Instead of the queue's retry delay, like 10m; at most 7d"),
+        text("reason", "Why they have failed, for those that die of it; at most 256 bytes"),
+    ])
 }
 
 pub fn reject_jobs(call: Operation) -> Operation {
@@ -70,6 +71,8 @@ pub fn list_jobs(call: Operation) -> Operation {
     call.summary("A page of the jobs in one state, with their records and reasons")
         .parameters([
             choice("state", STATES, "dead by default"),
+            choice("order", ORDERS, "newest lists the last deaths first, and counts the reasons"),
+            text("reason", "Only the dead jobs with this reason"),
             number("skip", 0, Some(u32::MAX), "The number of jobs to skip"),
             number("limit", 1, Some(LIMIT_MAX), "The maximum number of jobs; 50 by default"),
             number("value_max", 0, Some(VALUE_BYTES_MAX), "Truncate values to this many bytes; 1024 by default"),
@@ -78,13 +81,14 @@ pub fn list_jobs(call: Operation) -> Operation {
 }
 
 fn changes_dead_jobs(call: Operation, summary: &'static str) -> Operation {
-    let job = query("job", "TOPIC:PARTITION:OFFSET of a dead job, or of its letter", Array::new(string()));
+    let job = query("job", "TOPIC:PARTITION:OFFSET of a job, or of its letter", Array::new(string()));
     let planned = switch(
         "planned",
         "A dry run also answers with a plan. Otherwise that answer is the body, and only its jobs are changed",
     );
-    let all = switch("all", "All dead jobs, in place of job");
-    call.summary(summary).common([dry_run(), all, job, planned]).returns::<ReportJson>()
+    let all = switch("all", "All jobs, in place of job");
+    let reason = text("reason", "With all: only the dead jobs with this reason");
+    call.summary(summary).common([dry_run(), all, job, reason, planned]).returns::<ReportJson>()
 }
 
 pub fn retry_jobs(call: Operation) -> Operation {
@@ -93,7 +97,8 @@ pub fn retry_jobs(call: Operation) -> Operation {
 }
 
 pub fn discard_jobs(call: Operation) -> Operation {
-    changes_dead_jobs(call, "Give up dead jobs; see problems and interrupted in the answer")
+    changes_dead_jobs(call, "Give up dead or delayed jobs; see problems and interrupted in the answer")
+        .parameters([choice("state", DISCARDED_STATES, "dead by default")])
 }
 
 pub fn list_jobs_by_query(call: Operation) -> Operation {

@@ -1,4 +1,4 @@
-//! Lists jobs, and changes dead ones. Any node forwards these calls to the coordinator's.
+//! Lists jobs, and changes dead and delayed ones. Any node forwards these calls to the coordinator's.
 
 use super::QueueApi;
 use crate::api::groups::finding::catalogue_for;
@@ -12,8 +12,8 @@ use dlog_core::text::quote;
 use dlog_core::{Offset, TopicId};
 use dlog_groups::queue::exchange::Span;
 use dlog_groups::queue::{Answer, DeadChange, JobState, Listed, PAGE_RANGES_MAX, Request};
-use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{self, DeadJobsChange, JobRange};
+use dlog_protocol::{TopicRef, message};
 use dlog_replication::level::LEVEL_OF_DEAD_JOBS;
 use std::collections::BTreeSet;
 
@@ -78,18 +78,8 @@ impl QueueApi {
             DeadJobsChange::Restore => (DeadChange::Restore, Operation::AlterConfigs, "restore"),
         };
         self.groups.check(caller, operation, &request.queue, [])?;
-        let is_valid = |jobs: &JobRange| jobs.first < jobs.end && jobs.end <= Offset::MAX.0;
-        if request.jobs.len() > PAGE_RANGES_MAX || !request.jobs.iter().all(is_valid) {
-            return Err(invalid_argument(format!(
-                "give {PAGE_RANGES_MAX} ranges of offsets at most, and no empty one"
-            )));
-        }
-        let catalogue = self.context().catalogue();
-        for topic in BTreeSet::from_iter(request.jobs.iter().map(|jobs| TopicId(jobs.topic_id))) {
-            lookup::check_permission(caller, Operation::Read, &catalogue, &TopicRef::Id(topic))?;
-        }
+        let count = self.check_ranges(caller, &request.jobs)?;
         self.check_lists_jobs(&request.queue).await?;
-        let count = request.jobs.iter().fold(0, |sum: u64, jobs| sum.saturating_add(jobs.end - jobs.first));
         let what = format!("{verb} {count} dead jobs of queue {}", quote(&request.queue));
         let carry_out = async {
             if let Some(node) = self.groups.other_node(&request.queue).await? {
@@ -104,6 +94,50 @@ impl QueueApi {
         };
         let what = self.groups.passes_on().then_some(what);
         audit::record(self.context(), caller, what, carry_out, |answer| answer.changed > 0).await
+    }
+
+    /// Finishes jobs that wait for a delivery.
+    ///
+    /// # Errors
+    /// As [`QueueApi::change_dead_jobs`].
+    pub async fn discard_delayed(
+        &self,
+        caller: &Caller,
+        request: v1::DiscardDelayedRequest,
+    ) -> Result<v1::DiscardDelayedResponse, ErrorDetail> {
+        self.groups.check(caller, Operation::AlterConfigs, &request.queue, [])?;
+        let count = self.check_ranges(caller, &request.jobs)?;
+        self.check_schedules("discarding delayed jobs").await?;
+        self.check_may_exist(&request.queue).await?;
+        let what = format!("discard {count} delayed jobs of queue {}", quote(&request.queue));
+        let carry_out = async {
+            if let Some(node) = self.groups.other_node(&request.queue).await? {
+                let peers = &self.context().peers;
+                return forwarded(peers.delayed_jobs(node)?.discard(peers.request(request)).await);
+            }
+            let spans = request.jobs.iter().map(span).collect();
+            match self.ask(Request::DiscardDelayed { queue: request.queue, spans }).await? {
+                Answer::Changed(count) => Ok(message!(DiscardDelayedResponse { discarded: count })),
+                _ => Err(unexpected()),
+            }
+        };
+        let what = self.groups.passes_on().then_some(what);
+        audit::record(self.context(), caller, what, carry_out, |answer| answer.discarded > 0).await
+    }
+
+    /// Checks the jobs that a caller wants to change, and returns their number.
+    fn check_ranges(&self, caller: &Caller, ranges: &[JobRange]) -> Result<u64, ErrorDetail> {
+        let is_valid = |jobs: &JobRange| jobs.first < jobs.end && jobs.end <= Offset::MAX.0;
+        if ranges.len() > PAGE_RANGES_MAX || !ranges.iter().all(is_valid) {
+            return Err(invalid_argument(format!(
+                "give {PAGE_RANGES_MAX} ranges of offsets at most, and no empty one"
+            )));
+        }
+        let catalogue = self.context().catalogue();
+        for topic in BTreeSet::from_iter(ranges.iter().map(|jobs| TopicId(jobs.topic_id))) {
+            lookup::check_permission(caller, Operation::Read, &catalogue, &TopicRef::Id(topic))?;
+        }
+        Ok(ranges.iter().fold(0, |sum: u64, jobs| sum.saturating_add(jobs.end - jobs.first)))
     }
 
     async fn check_lists_jobs(&self, queue: &str) -> Result<(), ErrorDetail> {

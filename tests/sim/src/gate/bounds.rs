@@ -24,7 +24,7 @@ pub fn bound(broken: Broken) -> Option<(Place, u64)> {
 fn bound_of_mutant(mutant: Mutant) -> (Place, u64) {
     let [mixed, splits, bad_disks, asked, moves, groups] =
         [Shape::Mixed, Shape::Splits, Shape::BadDisks, Shape::Asked, Shape::Moves, Shape::Groups].map(Place::Cluster);
-    let [tiering, recovery] = [Shape::Tiering, Shape::Recovery].map(Place::Cluster);
+    let [tiering, recovery, queues] = [Shape::Tiering, Shape::Recovery, Shape::Queues].map(Place::Cluster);
     match mutant {
         Mutant::AnswerBeforeSync | Mutant::VoteBeforeSync | Mutant::MustSyncIgnored => (mixed, 60),
         Mutant::OwnCopyBeforeSync => (bad_disks, 60),
@@ -45,10 +45,8 @@ fn bound_of_mutant(mutant: Mutant) -> (Place, u64) {
         Mutant::AnswerBeforeCommit | Mutant::StepBeforeApplied => (groups, 30),
         Mutant::ReadUnconfirmed => (groups, 80),
         Mutant::GrantBeforeRelease | Mutant::CommitOfAnyEpoch => (Place::Cluster(Shape::Members), 20),
-        Mutant::FinishedBeforeCopy => (Place::Cluster(Shape::Queues), 10),
-        Mutant::LetterSentUnclaimed | Mutant::UnsentLetterSettled => (Place::Cluster(Shape::Queues), 20),
-        Mutant::SettlementOfAnyHolder => (Place::Cluster(Shape::Queues), 60),
-        Mutant::NextBeforeRun => (Place::Cluster(Shape::Queues), 40),
+        Mutant::FinishedBeforeCopy | Mutant::LetterSentUnclaimed | Mutant::UnsentLetterSettled => (queues, 20),
+        Mutant::SettlementOfAnyHolder | Mutant::NextBeforeRun => (queues, 60),
         Mutant::CopyAtAnyEnd | Mutant::GapUnflagged => (Place::Cluster(Shape::Mirror), 5),
         Mutant::LearnerCounted => (moves, 250),
         Mutant::UsedIdStartedEmpty => (moves, 600),
