@@ -125,7 +125,7 @@ function settingsOf({ queue, topics, settings }) {
   const pairs = [
     ["Topics", topicLinks(topics)], ["Dead-letter topic", letters || "none"], ["Deliveries", count(settings.deliveries)],
     ["Retry delay", `${count(settings.retry_delay_ms / 1000)} s, doubled each time`], ["Lock", `${count(settings.lock_ms / 1000)} s`],
-    ["Most locked", `${count(settings.max_locked)} for each partition`], ["Isolation", settings.isolation],
+    ["In flight", settings.ordered ? "1 for each partition, in order" : `at most ${count(settings.max_locked)} for each partition`], ["Isolation", settings.isolation],
     ["Offsets", h("a", { href: `#/groups/${segment(queue)}` }, "Show or reset them")],
   ];
   return h("dl.card.pairs", {}, pairs.map(([name, value]) => [h("dt", {}, name), h("dd", {}, value)]));

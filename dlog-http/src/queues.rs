@@ -76,6 +76,9 @@ struct NewSettingsJson {
     /// False lets the queue forget the jobs that it has copied there
     #[schema(nullable = false)]
     remember_dead: Option<bool>,
+    /// One job in flight for each partition, in the order of offsets
+    #[schema(nullable = false)]
+    ordered: Option<bool>,
     #[schema(inline, nullable = false)]
     isolation: Option<IsolationJson>,
 }
@@ -142,6 +145,7 @@ pub async fn put(mut call: Call) -> HttpResult {
     settings.retry_delay = new.retry_delay_ms.map(Duration::from_millis);
     settings.dead_letter = new.dead_letter;
     settings.remembers_dead = new.remember_dead;
+    settings.ordered = new.ordered;
     settings.isolation = new.isolation.map(|isolation| match isolation {
         IsolationJson::Committed => Isolation::Committed,
         IsolationJson::Uncommitted => Isolation::Uncommitted,

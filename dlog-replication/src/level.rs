@@ -71,6 +71,7 @@
 //! Level 9 allows:
 //! - a note on every topic that a restore creates: [`CopyInfo`](crate::catalogue::CopyInfo)
 //! - the settings of topics and queues that Kafka 4.4 has added
+//! - ordered queues, and those that delay jobs for their producers
 //! - copysets with the best spread over racks, and the moves that get there
 //! - the setting `leader.racks`, and [`ReplicationSettings`](crate::settings::replication::ReplicationSettings)
 

@@ -120,6 +120,11 @@ pub struct ChangeArgs {
     /// [default: 1s]
     #[arg(long, value_name = "DURATION", value_parser = units::duration)]
     retry_delay: Option<Duration>,
+    /// Deliver each partition's jobs one at a time, in order; a job that waits for its retry holds
+    /// back the later ones. --ordered=false turns it off [default: off]
+    #[arg(long, value_name = "true|false", value_parser = units::switch)]
+    #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    ordered: Option<bool>,
     /// The topic that gets copies of dead jobs, or '' for none [default: none]
     #[arg(long, value_name = "TOPIC")]
     dead_letter: Option<String>,
@@ -193,6 +198,7 @@ impl ChangeArgs {
         settings.dead_letter.clone_from(&self.dead_letter);
         settings.remembers_dead = self.remember_dead;
         settings.isolation = self.isolation;
+        settings.ordered = self.ordered;
         // An earlier `--from` was meant for the topics of its own command.
         settings.from = (!self.topic.is_empty()).then(|| self.from.unwrap_or(From::Earliest).start());
         settings.check().map_err(|error| ExitError::usage(&error.detail().message))?;

@@ -32,6 +32,9 @@ pub struct QueueSettings {
     /// Where the queue begins in topics that are added: by default at the earliest record, or else
     /// at the latest, or at a time.
     pub from: Option<Start>,
+    /// Whether each partition has one job in flight, in the order of offsets. A job that waits for its
+    /// retry then holds back the later ones. It is off by default, and needs version 0.8.
+    pub ordered: Option<bool>,
 }
 
 impl QueueSettings {
@@ -57,6 +60,7 @@ impl QueueSettings {
             (settings::DELIVERIES, self.deliveries.map(|count| count.to_string())),
             (settings::MAX_LOCKED, self.max_locked.map(|count| count.to_string())),
             (settings::RETRY_DELAY, self.retry_delay.map(millis)),
+            (settings::ORDERED, self.ordered.map(|is_on| is_on.to_string())),
             (settings::DEAD_LETTER, self.dead_letter.clone()),
             (settings::REMEMBERS, self.remembers_dead.map(|is_on| is_on.to_string())),
             (settings::ISOLATION, self.isolation.map(isolation)),
@@ -85,6 +89,8 @@ pub struct QueueDescription {
     pub max_locked: u32,
     /// The wait before a job's second delivery.
     pub retry_delay: Duration,
+    /// Whether each partition has one job in flight.
+    pub is_ordered: bool,
     /// The topic that gets copies of dead jobs.
     pub dead_letter: Option<String>,
     /// Whether it remembers the jobs that have letters.
@@ -187,6 +193,7 @@ impl QueueDescription {
             deliveries: settings.deliveries,
             max_locked: settings.max_locked,
             retry_delay: settings.retry_delay,
+            is_ordered: settings.is_ordered,
             letter_topics: settings.dead_letter.iter().map(ToString::to_string).collect(),
             dead_letter: settings.dead_letter.map(|topic| topic.to_string()),
             isolation: if settings.is_committed { Isolation::Committed } else { Isolation::Uncommitted },

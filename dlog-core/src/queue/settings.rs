@@ -14,6 +14,8 @@ pub const DELIVERIES: &str = "share.delivery.count.limit";
 pub const MAX_LOCKED: &str = "share.partition.max.record.locks";
 /// The wait before a job's second delivery, in milliseconds. Kafka has no such setting.
 pub const RETRY_DELAY: &str = "share.retry.delay.ms";
+/// Whether each partition has one job in flight, in the order of offsets. Kafka has no such setting.
+pub const ORDERED: &str = "share.ordered.delivery.enable";
 /// The topic that gets copies of dead jobs; empty for none.
 pub const DEAD_LETTER: &str = "errors.deadletterqueue.topic.name";
 /// Whether the queue remembers the jobs that it has copied there. Kafka has no such setting.
@@ -39,11 +41,12 @@ pub const UNCOMMITTED: &str = "read_uncommitted";
 pub const RETRY_DELAY_MAX: Duration = Duration::from_secs(3600);
 
 /// All settings with their defaults.
-pub const ALL: [(&str, &str); 14] = [
+pub const ALL: [(&str, &str); 15] = [
     (LOCK, "30000"),
     (DELIVERIES, "5"),
     (MAX_LOCKED, "2000"),
     (RETRY_DELAY, "0"),
+    (ORDERED, "false"),
     (DEAD_LETTER, ""),
     (REMEMBERS, "true"),
     (COPIES_RECORD, "false"),
@@ -58,6 +61,9 @@ pub const ALL: [(&str, &str); 14] = [
 
 /// What dlog's own clients get in a new queue, unless they set something else.
 pub const SAFE: [(&str, &str); 3] = [(RETRY_DELAY, "1000"), (ISOLATION, COMMITTED), (FROM, "earliest")];
+
+/// The settings that version 0.7 can't load, and that have an effect.
+pub const SCHEDULING: [&str; 1] = [ORDERED];
 
 /// Where a queue begins in a topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,6 +89,8 @@ pub struct Settings {
     pub max_locked: u32,
     /// See [`RETRY_DELAY`].
     pub retry_delay: Duration,
+    /// See [`ORDERED`].
+    pub is_ordered: bool,
     /// See [`DEAD_LETTER`].
     pub dead_letter: Option<TopicName>,
     /// See [`REMEMBERS`].
@@ -102,6 +110,11 @@ pub struct Settings {
 /// Whether a queue has a setting of this name.
 pub fn is_known(name: &str) -> bool {
     ALL.iter().any(|(known, _)| *known == name)
+}
+
+/// Whether a valid value of one of [`SCHEDULING`] turns it off.
+pub fn is_off(value: &str) -> bool {
+    value.trim().eq_ignore_ascii_case("false") || value.trim().parse() == Ok(0_u32)
 }
 
 /// Why a queue's setting has no effect; `None` if it has one.
@@ -156,6 +169,7 @@ impl Settings {
             deliveries: texts.number(DELIVERIES, 2..=1_000, "a job has 2 to 1000 deliveries")?,
             max_locked: texts.number(MAX_LOCKED, 1..=10_000, "1 to 10000 jobs of a partition can be locked")?,
             retry_delay: texts.millis(RETRY_DELAY, 0..=3_600_000, "the retry delay is 0 to 1h")?,
+            is_ordered: texts.switch(ORDERED)?,
             dead_letter: texts.read(DEAD_LETTER, "dead letters need the name of a topic, or none", |text| {
                 if text.is_empty() { Some(None) } else { text.parse().ok().map(Some) }
             })?,

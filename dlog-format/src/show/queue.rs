@@ -53,6 +53,9 @@ struct SettingsJson<'a> {
     /// Whether it remembers the dead jobs that have letters
     #[schema(required = false)]
     remember_dead: bool,
+    /// Whether each partition has one job in flight, in the order of offsets
+    #[schema(required = false)]
+    ordered: bool,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -217,6 +220,7 @@ impl<'a> QueueJson<'a> {
             dead_letter: queue.dead_letter.as_deref(),
             isolation: isolation(queue),
             remember_dead: queue.remembers_dead,
+            ordered: queue.is_ordered,
         };
         QueueJson {
             queue: &queue.queue,
@@ -266,6 +270,11 @@ fn isolation(queue: &QueueDescription) -> &'static str {
     if queue.isolation == Isolation::Committed { "committed" } else { "uncommitted" }
 }
 
+/// The settings that are shown only if they are on.
+fn scheduling(queue: &QueueDescription) -> String {
+    if queue.is_ordered { ", ordered".to_owned() } else { String::new() }
+}
+
 /// A setting's duration, without rounding.
 fn exactly(duration: Duration) -> String {
     let shown = show_duration(duration);
@@ -288,7 +297,7 @@ pub fn describe_text(queue: &QueueDescription) -> String {
         sums[4].insert_str(0, "at least ");
     }
     let mut text = format!(
-        "{}  {}\nlock {}, deliveries {}, max locked {}, retry delay {}, dead letter {}, isolation {}\n",
+        "{}  {}\nlock {}, deliveries {}, max locked {}, retry delay {}, dead letter {}, isolation {}{}\n",
         escape(&queue.queue),
         sums.join(", "),
         exactly(queue.lock),
@@ -298,6 +307,7 @@ pub fn describe_text(queue: &QueueDescription) -> String {
         queue.dead_letter.clone().unwrap_or("none".into())
             + if queue.remembers_dead { "" } else { " (not remembered)" },
         isolation(queue),
+        scheduling(queue),
     );
     let row = |one: &QueuePartition| {
         let place = [one.topic.clone(), one.partition.to_string(), one.start.to_string(), one.next.to_string()];

@@ -226,19 +226,39 @@ impl Ledger {
 
     /// How many more jobs may be locked.
     fn room(&self, step: &Step<'_>) -> u64 {
-        u64::from(step.settings.max_locked).saturating_sub(self.runs.locked.jobs)
+        let most = if step.settings.is_ordered { 1 } else { step.settings.max_locked };
+        u64::from(most).saturating_sub(self.runs.locked.jobs)
+    }
+
+    /// The first offset of the waiting jobs that a take gets next, if any are due.
+    fn next_retry(&self, step: &Step<'_>) -> Option<u64> {
+        let longest_due = self.runs.waiting.due(step.now.monotonic).next()?;
+        if !step.settings.is_ordered {
+            return Some(longest_due);
+        }
+        let (lowest, jobs) = self.runs.within(0..u64::MAX).find(|(_, jobs)| matches!(jobs.state, State::Waiting(_)))?;
+        (jobs.due <= step.now.monotonic).then_some(lowest.start)
+    }
+
+    /// Whether a job that waits for its retry holds back the new ones.
+    fn is_blocked(&self, step: &Step<'_>) -> bool {
+        step.settings.is_ordered && self.runs.waiting.jobs > 0 && !mutants::is(Mutant::RetryOvertaken)
     }
 
     /// Whether a take would get a job, if new ones may be handed out up to `end`.
     pub(super) fn has_jobs(&self, step: &Step<'_>, end: u64) -> bool {
-        self.room(step) > 0 && (self.marks.next < end || self.runs.waiting.due(step.now.monotonic).next().is_some())
+        let has_new = self.marks.next < end && !self.is_blocked(step);
+        self.room(step) > 0 && (has_new || self.next_retry(step).is_some())
     }
 
-    /// Locks the jobs that have been due for the longest, until the take is full.
+    /// Locks waiting jobs that are due, until the take is full.
     pub(super) fn lock_retries(&mut self, step: &mut Step<'_>, take: &mut Take) {
         loop {
             let count = take.wanted.min(self.room(step));
-            let Some(first) = self.runs.waiting.due(step.now.monotonic).next().filter(|_| count > 0) else { return };
+            if count == 0 {
+                return;
+            }
+            let Some(first) = self.next_retry(step) else { return };
             let (offsets, jobs) = self.runs.get(first);
             let delivery = jobs.deliveries + 1;
             // A job that kills its worker must take no others along.
@@ -258,7 +278,7 @@ impl Ledger {
     /// Locks offsets below `end` that were never handed out.
     pub(super) fn lock_new(&mut self, step: &mut Step<'_>, take: &mut Take, end: u64) {
         let offsets = self.marks.next..end.min(self.marks.next + take.wanted.min(self.room(step)));
-        if !offsets.is_empty() {
+        if !offsets.is_empty() && !self.is_blocked(step) {
             self.marks.next = offsets.end;
             if mutants::is(Mutant::NextBeforeRun) {
                 self.save_marks(step);

@@ -14,8 +14,18 @@ use dlog_format::{out, units};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-const KEYS: &[&str] =
-    &["topics", "from", "lock", "deliveries", "max_locked", "retry_delay", "dead_letter", "remember_dead", "isolation"];
+const KEYS: &[&str] = &[
+    "topics",
+    "from",
+    "lock",
+    "deliveries",
+    "max_locked",
+    "retry_delay",
+    "dead_letter",
+    "remember_dead",
+    "isolation",
+    "ordered",
+];
 
 #[derive(Debug)]
 pub struct Queue {
@@ -45,6 +55,7 @@ impl Queue {
         settings.dead_letter = fields.text("dead_letter")?.map(|topic| topic.trim().to_owned());
         settings.remembers_dead = fields.value("remember_dead", units::switch)?;
         settings.isolation = fields.value("isolation", queue::isolation)?;
+        settings.ordered = fields.value("ordered", units::switch)?;
         settings.from = Some(fields.value("from", queue::from)?.unwrap_or(From::Earliest).start());
         settings.check().map_err(|error| entry.error(&error.detail().message))?;
         let topics = BTreeSet::from_iter(fields.list("topics", str::parse::<TopicName>)?);
@@ -112,11 +123,12 @@ fn settings_of(queue: &QueueDescription) -> QueueSettings {
     settings.dead_letter = Some(queue.dead_letter.clone().unwrap_or_default());
     settings.remembers_dead = Some(queue.remembers_dead);
     settings.isolation = Some(queue.isolation);
+    settings.ordered = Some(queue.is_ordered);
     settings
 }
 
 /// The settings by their keys, as exactly as the cluster stores them.
-fn texts(settings: &QueueSettings) -> [(&'static str, Option<String>); 7] {
+fn texts(settings: &QueueSettings) -> [(&'static str, Option<String>); 8] {
     let duration = |time: Duration| match time.subsec_millis() {
         0 => format!("{}s", time.as_secs()),
         _ => format!("{}ms", time.as_millis()),
@@ -130,6 +142,7 @@ fn texts(settings: &QueueSettings) -> [(&'static str, Option<String>); 7] {
         ("dead_letter", settings.dead_letter.as_ref().map(|topic| format!("{topic:?}"))),
         ("remember_dead", settings.remembers_dead.map(|is_on| is_on.to_string())),
         ("isolation", settings.isolation.map(isolation)),
+        ("ordered", settings.ordered.map(|is_on| is_on.to_string())),
     ]
 }
 

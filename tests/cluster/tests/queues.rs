@@ -8,6 +8,7 @@ mod dead_letters;
 mod lives;
 mod logs;
 mod losses;
+mod ordered;
 mod outages;
 mod production;
 mod reasons;

@@ -196,6 +196,8 @@ pub struct Counts {
     /// Dead letters that were sent back, and retries that were killed in the middle of a batch.
     pub letters_sent: u64,
     pub redrives_killed: u64,
+    /// Accepted jobs of an ordered queue.
+    pub ordered_jobs: u64,
     /// Transactions that coordinators have committed.
     pub commits: u64,
     /// Those that they have aborted on request, or for a new epoch.

@@ -3,6 +3,7 @@
 mod dead;
 mod letters;
 mod model;
+mod ordered;
 mod presets;
 mod sizes;
 

@@ -20,7 +20,7 @@ use dlog_groups::request::Partition;
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{self, ConfigureQueueRequest, QueueDefinition, QueueMode};
 use dlog_replication::Catalogue;
-use dlog_replication::level::{LEVEL_OF_KAFKA_4_4, LEVEL_OF_LETTERS};
+use dlog_replication::level::{LEVEL_OF_KAFKA_4_4, LEVEL_OF_LETTERS, LEVEL_OF_SCHEDULING};
 use prost::Message as _;
 use std::collections::BTreeSet;
 use std::mem::discriminant;
@@ -66,7 +66,7 @@ impl QueueApi {
         if !self.groups.passes_on() {
             return self.carry_out(request).await;
         }
-        check_settings(&self.context().catalogue(), caller, &mut request)?;
+        self.check_settings(caller, &mut request).await?;
         let mut named = self.groups.named(&request.queue).await?;
         loop {
             let (allowed, what) = match (&named, mode) {
@@ -249,26 +249,38 @@ impl QueueApi {
         }
         Ok(v1::ListLocalQueuesResponse { queues })
     }
+
+    /// Checks the settings in a client's request, and notes who sets them.
+    pub(super) async fn check_settings(
+        &self,
+        caller: &Caller,
+        request: &mut ConfigureQueueRequest,
+    ) -> Result<(), ErrorDetail> {
+        if let Some(name) = request.defaults.iter().find(|name| !settings::is_known(name)) {
+            return Err(invalid_argument(format!("a queue has no setting {name:.80}")));
+        }
+        settings::Settings::parse(&request.settings).map_err(invalid_argument)?;
+        // Version 0.7 refuses these names, and can't load a queue that has one of them.
+        for name in settings::SCHEDULING {
+            let is_named = request.settings.contains_key(name) || request.defaults.iter().any(|it| it == name);
+            if request.settings.get(name).is_some_and(|value| !settings::is_off(value)) {
+                self.check_schedules(name).await?;
+            } else if is_named && !self.groups.metadata().has_level(LEVEL_OF_SCHEDULING).await? {
+                leave_out(request, name);
+            }
+        }
+        if self.context().catalogue().level() < LEVEL_OF_KAFKA_4_4 {
+            leave_out(request, settings::COPIES_RECORD);
+        }
+        request.by_admin = caller.fingerprint().is_some();
+        request.user = caller.name().to_owned();
+        Ok(())
+    }
 }
 
-/// Checks the settings in a client's request, and notes who sets them.
-pub(super) fn check_settings(
-    catalogue: &Catalogue,
-    caller: &Caller,
-    request: &mut ConfigureQueueRequest,
-) -> Result<(), ErrorDetail> {
-    if let Some(name) = request.defaults.iter().find(|name| !settings::is_known(name)) {
-        return Err(invalid_argument(format!("a queue has no setting {name:.80}")));
-    }
-    settings::Settings::parse(&request.settings).map_err(invalid_argument)?;
-    if catalogue.level() < LEVEL_OF_KAFKA_4_4 {
-        // Version 0.7 refuses the name, and can't load a queue that has it. The setting has no effect.
-        request.settings.remove(settings::COPIES_RECORD);
-        request.defaults.retain(|name| name != settings::COPIES_RECORD);
-    }
-    request.by_admin = caller.fingerprint().is_some();
-    request.user = caller.name().to_owned();
-    Ok(())
+fn leave_out(request: &mut ConfigureQueueRequest, setting: &str) {
+    request.settings.remove(setting);
+    request.defaults.retain(|name| name != setting);
 }
 
 /// The change of settings that a request asks for, if its dead-letter topic can take records.

@@ -1,7 +1,7 @@
 //! The settings of a name: those of its queue, or else its *preset*, with which a new queue begins.
 
 use super::QueueApi;
-use super::configure::{check_settings, settings_change};
+use super::configure::settings_change;
 use crate::api::groups::finding::catalogue_for;
 use crate::api::groups::{Named, allow_preset, forwarded, unexpected};
 use crate::auth::{Caller, Operation};
@@ -71,7 +71,7 @@ impl QueueApi {
         }
         let mut what = None;
         if self.groups.passes_on() && !only_reads {
-            check_settings(&self.context().catalogue(), caller, &mut request)?;
+            self.check_settings(caller, &mut request).await?;
             let known = self.preset_of(&request.queue).await?.unwrap_or_default();
             what = allow_preset(caller, &request, &known)?;
         }

@@ -1,4 +1,5 @@
 //! A job has one valid lock at a time, never comes after its accept, and ends accepted or copied.
+//! In an ordered queue, it never comes beside or after a later job of its partition.
 //! Times are in nanoseconds.
 
 use std::collections::BTreeMap;
@@ -12,12 +13,16 @@ pub struct Jobs {
     seen: BTreeMap<Job, History>,
     /// By partition, the start that the coordinator has last reported.
     starts: BTreeMap<u32, u64>,
+    /// Whether the queue is ordered.
+    pub is_ordered: bool,
 }
 
 #[derive(Debug, Default)]
 struct History {
     /// By holder: until when it may rely on its lock.
     locks: BTreeMap<u64, u64>,
+    /// When a lock was first answered.
+    locked_at: Option<u64>,
     /// When an accept was first answered.
     accepted_at: Option<u64>,
     has_sent_accept: bool,
@@ -29,18 +34,32 @@ impl Jobs {
     /// A holder has got or renewed a lock, which lasts at least for `lock` from when it `asked`.
     ///
     /// # Errors
-    /// If another holder's lock is valid too, or the job was accepted before the request.
+    /// If another holder's lock is valid too, the job was accepted before the request, or it is out of order.
     pub fn locked(&mut self, job: Job, holder: u64, asked: u64, lock: u64, now: u64) -> Result<(), String> {
         let history = self.seen.entry(job).or_default();
         if history.accepted_at.is_some_and(|at| at < asked) {
             return Err(format!("the job {job:?} is locked for {holder} after its accept"));
         }
+        history.locked_at.get_or_insert(now);
         history.locks.insert(holder, asked + lock);
         history.locks.retain(|_, until| *until > now);
-        match history.locks.len() {
-            0 | 1 => Ok(()),
-            _ => Err(format!("the job {job:?} has two valid locks: {:?}", history.locks)),
+        if history.locks.len() > 1 {
+            return Err(format!("the job {job:?} has two valid locks: {:?}", history.locks));
         }
+        if self.is_ordered { self.check_order(job, asked, now) } else { Ok(()) }
+    }
+
+    fn check_order(&self, job: Job, asked: u64, now: u64) -> Result<(), String> {
+        let is_locked = |history: &History| history.locks.values().any(|until| *until > now);
+        for (other, history) in self.seen.range((job.0, 0)..(job.0 + 1, 0)).filter(|(other, _)| **other != job) {
+            if *other > job && history.locked_at.is_some_and(|at| at < asked) {
+                return Err(format!("the job {job:?} is locked after the later job {other:?}"));
+            }
+            if is_locked(history) && is_locked(&self.seen[&job]) {
+                return Err(format!("the jobs {job:?} and {other:?} of an ordered queue are locked together"));
+            }
+        }
+        Ok(())
     }
 
     /// A holder sends a verdict that ends its lock.

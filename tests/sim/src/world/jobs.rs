@@ -8,7 +8,7 @@ use crate::clients::{Answer, Asker};
 use crate::node::{Inbound, node_of};
 use crate::report::Failure;
 use crate::schedule::MILLISECOND;
-use dlog_core::queue::settings::{DEAD_LETTER, DELIVERIES, LOCK, RETRY_DELAY};
+use dlog_core::queue::settings::{DEAD_LETTER, DELIVERIES, LOCK, ORDERED, RETRY_DELAY};
 use dlog_core::{PartitionIndex, ReplicaId, TopicId};
 use dlog_groups::queue::exchange::{Burial, Buried, Exchange, Exchanged, Offer, Settlement, Span, Verdict};
 use dlog_groups::queue::{self, Configure, Status};
@@ -58,6 +58,7 @@ impl World {
         let coordinator = coordinator_of(&self.groups[0].group);
         let mut names = (0..).map(|number| format!("queue-{number}"));
         self.jobs.queue = names.find(|name| coordinator_of(name) == coordinator).unwrap_or_default();
+        self.jobs.checker.is_ordered = self.client_random.u8(..3) == 0;
         for worker in 0..WORKERS {
             self.jobs.workers.push(Worker::default());
             self.schedule.after(MILLISECOND, Event::Work { worker });
@@ -73,7 +74,9 @@ impl World {
         let pauses = self.phase == Phase::Safety && self.client_random.u8(..40) == 0;
         let most = if pauses { 3 * LOCK_NS } else { 60 * MILLISECOND };
         self.schedule.after(self.client_random.u64(MILLISECOND..most), Event::Work { worker });
-        self.jobs.end += u64::from(self.phase == Phase::Safety && self.client_random.u8(..4) == 0);
+        // An ordered queue finishes fewer jobs in the same time.
+        let turns_per_job = if self.jobs.checker.is_ordered { 40 } else { 4 };
+        self.jobs.end += u64::from(self.phase == Phase::Safety && self.client_random.u8(..turns_per_job) == 0);
         // Each retry takes several of the small entries here, so quick ones can delay every answer for good.
         let patience = if self.phase == Phase::Safety { PATIENCE } else { 10 * PATIENCE };
         if self.jobs.workers[worker].awaits.is_some_and(|(_, asked)| now < asked + patience) {
@@ -97,7 +100,9 @@ impl World {
     fn next_request(&mut self, worker: usize) -> queue::Request {
         let queue = self.jobs.queue.clone();
         if !self.jobs.is_made {
-            let settings = [(LOCK, "1000"), (DELIVERIES, "3"), (RETRY_DELAY, "50"), (DEAD_LETTER, "dead")];
+            let ordered = if self.jobs.checker.is_ordered { "true" } else { "false" };
+            let settings =
+                [(LOCK, "1000"), (DELIVERIES, "3"), (RETRY_DELAY, "50"), (DEAD_LETTER, "dead"), (ORDERED, ordered)];
             let settings = settings.map(|(name, value)| (name.to_owned(), Some(value.to_owned()))).into();
             let topics = [TOPIC.to_owned()].into();
             return queue::Request::Configure(Configure { queue, topics, settings, ..Configure::default() });
@@ -174,6 +179,7 @@ impl World {
                 held.retain(|one| *one != (job, settlement.holder));
             } else if settlement.verdict() == Verdict::Accept {
                 self.counts.jobs_accepted += 1;
+                self.counts.ordered_jobs += u64::from(checker.is_ordered);
                 checker.accepted(job, now);
             } else if settlement.verdict() == Verdict::Renew {
                 checker.locked(job, settlement.holder, asked, LOCK_NS, now)?;

@@ -130,6 +130,7 @@ fn each_job_has_one_lock_at_a_time_until_it_is_accepted_or_copied() {
         ("dead letters", sum(&reports, |c| c.dead_letters)),
         ("lost locks", sum(&reports, |c| c.locks_lost)),
         ("letters sent back", sum(&reports, |c| c.letters_sent)),
+        ("ordered jobs", sum(&reports, |c| c.ordered_jobs)),
         ("killed retries", sum(&reports, |c| c.redrives_killed)),
     ];
     assert_happened("queues", &reports, &happened);
