@@ -1,8 +1,8 @@
 //! [`Queue`]: any number of workers share the records of topics, as jobs.
 //!
-//! A job is locked for one worker at a time. It comes again, in no promised order, until it is
-//! accepted or dead. Once an accept is answered, it never does.
-//! [`Admin::create_queue`](crate::Admin::create_queue) makes a queue.
+//! A job is locked for one worker at a time. It comes again until it is accepted or dead. Once an
+//! accept is answered, it never does. [`Admin::create_queue`](crate::Admin::create_queue) makes a queue,
+//! whose [settings](QueueSettings) can order its jobs, or let producers [delay](delayed) them.
 //!
 //! ```no_run
 //! use dlog_client::queue::WorkerOptions;
@@ -37,12 +37,27 @@ use crate::deadline::Deadline;
 use crate::encryption::Decryption;
 use crate::{Client, Error};
 use dlog_core::queue::{JOBS_MAX, Receipt, check_settling};
-use dlog_core::{ErrorCode, Offset, Record};
+use dlog_core::{ErrorCode, Offset, Record, TimestampMs};
 use dlog_protocol::{services, v1};
 use leaders::Leaders;
 use opening::Openers;
 use std::sync::Arc;
 use std::time::Duration;
+
+/// This record, as a job that is not delivered before `delay` has passed. Only a queue with
+/// [`QueueSettings::delay_max`] heeds that. [`Record::with_deliver_at`] takes a point in time.
+///
+/// ```
+/// use dlog_client::{Record, TimestampMs, queue};
+/// use std::time::Duration;
+///
+/// let reminder = queue::delayed(Record::new(TimestampMs::NONE, "call back"), Duration::from_secs(600));
+/// assert_eq!(reminder.headers[0].key, "dlog.deliver.at");
+/// ```
+pub fn delayed(record: Record, delay: Duration) -> Record {
+    let delay_ms = u64::try_from(delay.as_millis()).unwrap_or(u64::MAX);
+    record.with_deliver_at(TimestampMs(crate::producer::now().0.saturating_add_unsigned(delay_ms)))
+}
 
 /// A job that [`Queue::take`] has locked.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -96,6 +96,7 @@ mutants! {
     SettlementOfAnyHolder "settlement-of-any-holder" "A job can be settled with the receipt of an earlier lock."
     FinishedBeforeCopy "finished-before-copy" "A dead job is finished before the dead-letter topic has it."
     RetryOvertaken "retry-overtaken" "An ordered queue hands out a new job while an earlier one waits for its retry."
+    DueByOwnClock "due-by-own-clock" "A leader delivers delayed jobs by a clock that no majority has confirmed."
     LetterSentUnclaimed "letter-sent-unclaimed" "A retry sends a dead letter whose claim was refused."
     UnsentLetterSettled "unsent-letter-settled" "A retry settles a dead letter whose job was not acknowledged."
 

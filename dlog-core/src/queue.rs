@@ -16,8 +16,11 @@ pub const JOBS_MAX: u32 = 1_000;
 pub const TOPICS_MAX: usize = 100;
 /// The most bytes of the reason for which a job is rejected or released.
 pub const REASON_BYTES_MAX: usize = 256;
-/// The longest delay with which a worker may release a job.
+/// The longest delay of a job, whether its worker or its producer sets it.
 pub const DELAY_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
+/// The header with the time before which a job is not delivered, in decimal milliseconds since the
+/// Unix epoch. The last one of a record counts.
+pub const DELIVER_AT: &str = "dlog.deliver.at";
 /// The longest wait of one request for jobs.
 pub const WAIT_MAX: Duration = Duration::from_secs(20);
 
@@ -56,6 +59,12 @@ pub fn check_settling(receipts: usize, delay: Option<Duration>, reason: &str) ->
         return Err(format!("the reason has {} bytes, and {REASON_BYTES_MAX} are allowed", reason.len()));
     }
     Ok(())
+}
+
+/// Whether records that are kept for `retention` may be deleted while their jobs wait for `delay_max`.
+/// The other half of the retention is left for the backlog, and for retries.
+pub fn outlasts_retention(delay_max: Duration, retention: Duration) -> bool {
+    delay_max > retention / 2
 }
 
 /// Checks the number of a queue's topics.

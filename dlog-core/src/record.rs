@@ -122,6 +122,14 @@ impl Record {
         self
     }
 
+    /// This record with the time before which queues with a `delay_max` don't deliver it. Consumers,
+    /// and other queues, get it at once.
+    #[must_use]
+    pub fn with_deliver_at(mut self, time: TimestampMs) -> Record {
+        self.headers.retain(|header| header.key != crate::queue::DELIVER_AT);
+        self.with_header(crate::queue::DELIVER_AT, Some(time.0.to_string().into()))
+    }
+
     /// Checks the sizes of the record's parts.
     ///
     /// # Errors

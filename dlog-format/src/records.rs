@@ -10,6 +10,7 @@ pub mod malformed;
 pub mod range;
 pub mod ranges;
 pub mod report;
+pub mod schedule;
 pub mod seeking;
 pub mod text;
 pub mod time;

@@ -23,6 +23,7 @@ mod members;
 mod presets;
 mod request;
 mod runs;
+pub mod schedule;
 mod stored;
 
 pub(crate) use loading::Stored;
@@ -285,7 +286,7 @@ impl Queue {
         let first = crc32c::crc32c(&self.takes.to_le_bytes()) as usize % exchange.offers.len().max(1);
         exchange.offers.rotate_left(first);
 
-        let Settings { is_committed, lock, deliveries, .. } = self.definition.settings;
+        let Settings { is_committed, lock, deliveries, delay_max, .. } = self.definition.settings;
         let may_grow = has_room && !self.is_full();
         let end = |offer: &Offer| match may_grow {
             true if is_committed => offer.stable_end,
@@ -308,8 +309,8 @@ impl Queue {
             }
         }
         let topics = self.definition.topics.iter().cloned().collect();
-        let lock_ms = lock.as_millis() as u32;
-        Exchanged { refused, locks: take.locks, has_jobs, topics, lock_ms, deliveries, is_committed }
+        let (lock_ms, delay_max_ms) = (lock.as_millis() as u32, delay_max.as_millis() as u32);
+        Exchanged { refused, locks: take.locks, has_jobs, topics, lock_ms, deliveries, is_committed, delay_max_ms }
     }
 
     fn settle(&mut self, turn: &mut Turn<'_>, Exchange { settlements, is_kafka, .. }: &Exchange) -> Vec<Refused> {
@@ -449,11 +450,12 @@ impl Queue {
         self.bytes >= QUEUE_BYTES_MAX
     }
 
-    pub(crate) fn status(&self, now: MonotonicTime, has_room: bool) -> Status {
+    pub(crate) fn status(&self, now: MonotonicTime, coordinator_bytes: usize) -> Status {
         Status {
             definition: self.definition.clone(),
             partitions: self.ledgers.iter().map(|(partition, ledger)| (*partition, ledger.progress(now))).collect(),
-            is_full: self.is_full() || !has_room,
+            is_full: self.is_full() || coordinator_bytes >= COORDINATOR_BYTES_MAX,
+            is_half_full: self.bytes >= QUEUE_BYTES_MAX / 2 || coordinator_bytes >= COORDINATOR_BYTES_MAX / 2,
             dropped: self.dropped,
             remembered: self.letters.remembered,
             first_letters: self.first_letters(),

@@ -83,7 +83,7 @@ function place(job) {
   const { topic, letter, record } = job;
   const link = (at, text) => h("a", { href: address(`#/topics/${segment(at.topic)}/records`, { partition: String(at.partition), from: String(at.offset), open: 1 }) }, text);
   return [h("span.place", {}, record && topic && may("read", topic) ? link(job, placeOf(job)) : placeOf(job)),
-    letter?.topic && may("read", letter.topic) && h("small.note", {}, link(letter, "Dead-letter copy"))];
+    letter?.topic && may("read", letter.topic) && h("small.note", {}, link(letter, "DLQ\u00a0copy"))];
 }
 
 // Decodes the values that name a schema. A job whose record is gone is read in the dead-letter topic.
@@ -126,6 +126,7 @@ function settingsOf({ queue, topics, settings }) {
     ["Topics", topicLinks(topics)], ["Dead-letter topic", letters || "none"], ["Deliveries", count(settings.deliveries)],
     ["Retry delay", `${count(settings.retry_delay_ms / 1000)} s, doubled each time`], ["Lock", `${count(settings.lock_ms / 1000)} s`],
     ["In flight", settings.ordered ? "1 for each partition, in order" : `at most ${count(settings.max_locked)} for each partition`], ["Isolation", settings.isolation],
+    ["Longest delay", settings.delay_max_ms ? `${count(settings.delay_max_ms / 1000)} s` : "none: delays of producers are ignored"],
     ["Offsets", h("a", { href: `#/groups/${segment(queue)}` }, "Show or reset them")],
   ];
   return h("dl.card.pairs", {}, pairs.map(([name, value]) => [h("dt", {}, name), h("dd", {}, value)]));

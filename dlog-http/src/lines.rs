@@ -44,7 +44,7 @@ pub async fn whole(body: &mut Upload) -> Result<Bytes, Problem> {
     Ok(heavy::run_if(heavy::is_heavy(bytes.len()), async move { Decoder::whole(&bytes) }).await?)
 }
 
-pub async fn records(mut call: Call, mut format: LineFormat, partition: Option<u32>) -> HttpResult {
+pub async fn records(mut call: Call, mut format: LineFormat, common: write::Common) -> HttpResult {
     let (begun, mut progress) = (Instant::now(), Progress::default());
     let problem = loop {
         if progress.has_ended && progress.ready.is_empty() {
@@ -55,7 +55,7 @@ pub async fn records(mut call: Call, mut format: LineFormat, partition: Option<u
             Err(problem) => break problem,
         };
         let work = async move {
-            let appended = progress.append(&call, &format, &text, partition).await;
+            let appended = progress.append(&call, &format, &text, common).await;
             if progress.ready.is_empty() {
                 call.body.release_all_but(progress.waiting_bytes());
             }
@@ -132,13 +132,13 @@ impl Progress {
         call: &Call,
         format: &LineFormat,
         text: &[u8],
-        partition: Option<u32>,
+        common: write::Common,
     ) -> Result<(), Problem> {
         let (mut given, mut numbers, mut wrong) = (Vec::new(), Vec::new(), None);
         for line in text.split_inclusive(|byte| *byte == b'\n') {
             if !line.trim_ascii().is_empty() {
                 match format.record(line) {
-                    Ok((own, record)) => given.push((partition.or(own), record)),
+                    Ok(record) => given.push(record),
                     Err(why) => {
                         wrong = Some(Problem::invalid(format!("line {}: {why}", self.lines + 1)));
                         break;
@@ -148,6 +148,7 @@ impl Progress {
             }
             self.lines += 1;
         }
+        common.apply(&mut given);
         let results = write::append(call, &given).await;
         for ((result, line), (_, record)) in results.iter().zip(numbers).zip(&given) {
             let bytes: usize = record.key.iter().chain(&record.value).map(Bytes::len).sum();

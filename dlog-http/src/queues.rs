@@ -79,6 +79,9 @@ struct NewSettingsJson {
     /// One job in flight for each partition, in the order of offsets
     #[schema(nullable = false)]
     ordered: Option<bool>,
+    /// The longest delay that a producer may set; 0 ignores delays
+    #[schema(maximum = 604800000, nullable = false)]
+    delay_max_ms: Option<u64>,
     #[schema(inline, nullable = false)]
     isolation: Option<IsolationJson>,
 }
@@ -146,6 +149,7 @@ pub async fn put(mut call: Call) -> HttpResult {
     settings.dead_letter = new.dead_letter;
     settings.remembers_dead = new.remember_dead;
     settings.ordered = new.ordered;
+    settings.delay_max = new.delay_max_ms.map(Duration::from_millis);
     settings.isolation = new.isolation.map(|isolation| match isolation {
         IsolationJson::Committed => Isolation::Committed,
         IsolationJson::Uncommitted => Isolation::Uncommitted,

@@ -12,6 +12,7 @@ use dlog_client::{Codec, Delivered, Error, Offset, Outcome, Record, Stage, Times
 use dlog_core::batch::BatchError;
 use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_core::{BatchBuilder, ProducerId, ProducerSequence, TopicId};
+use dlog_format::records::schedule::Schedule;
 use dlog_format::show::kv::end_conflict_text;
 use dlog_format::units;
 use dlog_memory::heavy;
@@ -23,6 +24,24 @@ use utoipa::ToSchema;
 
 /// The result of each record.
 pub type Results = Vec<Result<Delivered, Problem>>;
+
+/// What the parameters say of all records, whatever the layout.
+#[derive(Clone, Copy)]
+pub struct Common {
+    partition: Option<u32>,
+    schedule: Option<Schedule>,
+}
+
+impl Common {
+    pub fn apply(self, given: &mut [NewRecord]) {
+        for (partition, record) in given {
+            *partition = self.partition.or(*partition);
+            if let Some(schedule) = self.schedule {
+                schedule.apply(record);
+            }
+        }
+    }
+}
 
 #[derive(Serialize, ToSchema)]
 pub struct ProducerJson {
@@ -60,10 +79,14 @@ pub async fn records(mut call: Call) -> HttpResult {
     let if_end = call.query.number("if_end", 0..=Offset::MAX.0)?.map(Offset);
     let if_end = if_end.map(|end| partition.zip(Some(end)).ok_or_else(|| Problem::invalid("if_end needs partition")));
     let if_end = if_end.transpose()?;
+    let schedule = match (call.query.read("delay", Schedule::after)?, call.query.read("deliver_at", Schedule::at)?) {
+        (Some(_), Some(_)) => return Err(Problem::invalid("give either delay or deliver_at")),
+        (after, at) => after.or(at),
+    };
     call.query.end()?;
     let (body, decoded) = match layout {
         Layout::Lines(format) if sequence.is_none() && if_end.is_none() => {
-            return lines::records(call, format, partition).await;
+            return lines::records(call, format, Common { partition, schedule }).await;
         }
         Layout::Lines(ref format) => {
             let text = lines::whole(&mut call.body).await?;
@@ -81,7 +104,7 @@ pub async fn records(mut call: Call) -> HttpResult {
     let is_heavy = !matches!(layout, Layout::Value(_)) && heavy::is_heavy(decoded);
     // An error has a result for each record as well, so it is encoded there too.
     let work = async move {
-        let answered = append_body(&call, body, layout, partition, sequence, if_end).await;
+        let answered = append_body(&call, body, layout, Common { partition, schedule }, sequence, if_end).await;
         // The call's reservation covers the results until they have their own.
         answered.unwrap_or_else(Problem::into_response).counted(&call.gateway.memory.answers).await
     };
@@ -93,7 +116,7 @@ async fn append_body(
     call: &Call,
     body: Bytes,
     layout: Layout,
-    partition: Option<u32>,
+    common: Common,
     sequence: Option<(u32, ProducerSequence)>,
     if_end: Option<(u32, Offset)>,
 ) -> HttpResult {
@@ -102,7 +125,7 @@ async fn append_body(
         Layout::Document(unit) => input::document(&body, unit)?,
         Layout::Lines(format) => format.records(&body)?,
     };
-    given.iter_mut().for_each(|(own, _)| *own = partition.or(*own));
+    common.apply(&mut given);
     if let Some(place) = if_end {
         return answer(&append_if(call, given, place, sequence.map(|(_, sequence)| sequence)).await?);
     }

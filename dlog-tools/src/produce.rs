@@ -1,6 +1,7 @@
 //! `dlog produce`: sends one record per line, with many in flight, and always prints a report.
 
 pub mod advice;
+mod delay;
 mod encode;
 mod encrypt;
 pub mod files;
@@ -126,6 +127,8 @@ pub struct ProduceArgs {
     #[arg(conflicts_with_all = ["acks", "compression", "encrypt_to", "transaction", "transactional_id", "transaction_timeout"])]
     if_end: Option<u64>,
     #[command(flatten)]
+    delay: delay::DelayArgs,
+    #[command(flatten)]
     encode: EncodeArgs,
     #[command(flatten)]
     encrypt: EncryptArgs,
@@ -229,6 +232,7 @@ impl ProduceArgs {
             record_unit: self.timestamp_unit,
             stamp: self.timestamp_json.clone().map(|pointer| Stamp { pointer, unit: self.timestamp_unit }),
             headers: self.headers.clone(),
+            schedule: self.delay.schedule(),
             encoding,
         }
     }
@@ -256,6 +260,7 @@ impl ProduceArgs {
         let encoding = self.encode.open(registry, (&client, &topic), &self.client).await?;
         let is_encoded = self.options().codec != Codec::None || encryption.is_some();
         let limit = Limit::find(&client, &topic, is_encoded).await;
+        self.delay.warn(&client.admin(), &topic).await;
         let by_crc32 = match self.partitioner {
             Partitioner::Murmur2 => None,
             Partitioner::Crc32 => Some(client.admin().partition_count(&topic).await?),

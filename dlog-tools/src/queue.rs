@@ -125,6 +125,10 @@ pub struct ChangeArgs {
     #[arg(long, value_name = "true|false", value_parser = units::switch)]
     #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     ordered: Option<bool>,
+    /// The longest delay that a producer may set with the header dlog.deliver.at, at most 7d; a job
+    /// that asks for more is dead. With 0s the queue ignores the header [default: 0s]
+    #[arg(long, value_name = "DURATION", value_parser = units::duration)]
+    delay_max: Option<Duration>,
     /// The topic that gets copies of dead jobs, or '' for none [default: none]
     #[arg(long, value_name = "TOPIC")]
     dead_letter: Option<String>,
@@ -199,6 +203,7 @@ impl ChangeArgs {
         settings.remembers_dead = self.remember_dead;
         settings.isolation = self.isolation;
         settings.ordered = self.ordered;
+        settings.delay_max = self.delay_max;
         // An earlier `--from` was meant for the topics of its own command.
         settings.from = (!self.topic.is_empty()).then(|| self.from.unwrap_or(From::Earliest).start());
         settings.check().map_err(|error| ExitError::usage(&error.detail().message))?;
@@ -246,6 +251,9 @@ fn change(args: &ChangeArgs, mode: v1::QueueMode) -> anyhow::Result<Exit> {
             out::note("warning: --from is in the future, so the queue begins at the end, and each new record is a job");
         }
         warn_of_topics(&admin, queue, &topics, args.dead_letter.as_deref()).await;
+        if args.delay_max.is_some() || !topics.is_empty() {
+            queue_losses::warn_of_delays(&admin, queue).await;
+        }
         // Until the upgrade is finished, only a topic keeps dead jobs.
         if args.dead_letter.as_deref().map_or(mode == v1::QueueMode::Create, str::is_empty)
             && !admin.list_jobs(queue, v1::JobState::Dying).await.is_ok_and(|listed| listed.keeps_dead)

@@ -4,6 +4,7 @@ use super::backup::create::sees_all;
 use dlog_client::queue::{JobCounts, QueueDescription};
 use dlog_client::v1::{JobRange, JobState};
 use dlog_client::{Admin, Client, Error, ErrorCode};
+use dlog_core::queue::outlasts_retention;
 use dlog_core::text::escape;
 use dlog_jobs::Jobs;
 use futures_util::future::join_all;
@@ -130,6 +131,11 @@ impl Queues {
         affected.map(warning).chain(letters).collect()
     }
 
+    /// The warnings for a topic that gets these settings. Health warns of the queues that are unknown here.
+    pub fn of_delays(&self, topic: &str, config: &BTreeMap<String, String>) -> Vec<String> {
+        self.0.iter().flatten().filter_map(|known| of_delays(&known.queue, topic, config)).collect()
+    }
+
     /// The warnings for the dead jobs among the offsets that each partition loses.
     fn of_dead_jobs(&self, topic: &str, cut: impl Fn(u32) -> Range<u64>) -> Vec<String> {
         let in_cut = |jobs: &JobRange| {
@@ -176,6 +182,39 @@ impl Queues {
         };
         self.0.iter().filter_map(of_queue).collect()
     }
+}
+
+/// Warns of the topics of a queue whose retention may delete its delayed jobs.
+pub async fn warn_of_delays(admin: &Admin, queue: &str) {
+    let Ok(queue) = admin.describe_queue(queue).await else { return };
+    for topic in queue.topics.iter().filter(|_| !queue.delay_max.is_zero()) {
+        if let Ok(described) = admin.describe_topic(topic).await {
+            of_delays(&queue, topic, &described.config).into_iter().for_each(dlog_format::out::note);
+        }
+    }
+}
+
+/// Whether a change of these settings can shorten the life of records.
+pub fn changes_retention(changed: &BTreeMap<String, String>) -> bool {
+    changed.keys().any(|key| key.starts_with("retention.") || key == "cleanup.policy")
+}
+
+fn of_delays(queue: &QueueDescription, topic: &str, config: &BTreeMap<String, String>) -> Option<String> {
+    let value = |key: &str| config.get(key).map_or("", String::as_str);
+    let deletes = value("cleanup.policy") != "compact";
+    if queue.delay_max.is_zero() || !deletes || !queue.topics.iter().any(|own| own == topic) {
+        return None;
+    }
+    let is_short = |ms| outlasts_retention(queue.delay_max, Duration::from_millis(ms));
+    let (key, cure) = if value("retention.ms").parse().is_ok_and(is_short) {
+        ("retention.ms", format!("keep it at {} or more", 2 * queue.delay_max.as_millis()))
+    } else if value("retention.bytes").parse::<u64>().is_ok() && value("retention.discard") != "new" {
+        ("retention.bytes", "retention.discard=new refuses new records instead".to_owned())
+    } else {
+        return None;
+    };
+    let name = escape(&queue.queue);
+    Some(format!("warning: with {key}={}, {topic} may delete the delayed jobs of queue {name}; {cure}", value(key)))
 }
 
 pub fn has_letters_in(queue: &QueueDescription, topic: &str) -> bool {

@@ -35,6 +35,9 @@ pub struct QueueSettings {
     /// Whether each partition has one job in flight, in the order of offsets. A job that waits for its
     /// retry then holds back the later ones. It is off by default, and needs version 0.8.
     pub ordered: Option<bool>,
+    /// The longest [delay](crate::queue::delayed) that a producer may set: up to 7 days, and half of the
+    /// topics' `retention.ms`. By default, and with zero, the queue ignores delays. It needs version 0.8.
+    pub delay_max: Option<Duration>,
 }
 
 impl QueueSettings {
@@ -61,6 +64,7 @@ impl QueueSettings {
             (settings::MAX_LOCKED, self.max_locked.map(|count| count.to_string())),
             (settings::RETRY_DELAY, self.retry_delay.map(millis)),
             (settings::ORDERED, self.ordered.map(|is_on| is_on.to_string())),
+            (settings::DELAY_MAX, self.delay_max.map(millis)),
             (settings::DEAD_LETTER, self.dead_letter.clone()),
             (settings::REMEMBERS, self.remembers_dead.map(|is_on| is_on.to_string())),
             (settings::ISOLATION, self.isolation.map(isolation)),
@@ -91,6 +95,8 @@ pub struct QueueDescription {
     pub retry_delay: Duration,
     /// Whether each partition has one job in flight.
     pub is_ordered: bool,
+    /// The longest delay that a producer may set; zero if the queue ignores delays.
+    pub delay_max: Duration,
     /// The topic that gets copies of dead jobs.
     pub dead_letter: Option<String>,
     /// Whether it remembers the jobs that have letters.
@@ -143,7 +149,7 @@ pub struct JobCounts {
     pub ready: Option<u64>,
     /// Those that workers have.
     pub locked: u64,
-    /// Those that wait for a retry.
+    /// Those that wait for a retry, or for the time that their producer has set.
     pub delayed: u64,
     /// Those that are dead, and not yet in the dead-letter topic.
     pub dying: u64,
@@ -194,6 +200,7 @@ impl QueueDescription {
             max_locked: settings.max_locked,
             retry_delay: settings.retry_delay,
             is_ordered: settings.is_ordered,
+            delay_max: settings.delay_max,
             letter_topics: settings.dead_letter.iter().map(ToString::to_string).collect(),
             dead_letter: settings.dead_letter.map(|topic| topic.to_string()),
             isolation: if settings.is_committed { Isolation::Committed } else { Isolation::Uncommitted },

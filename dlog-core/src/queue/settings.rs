@@ -16,6 +16,9 @@ pub const MAX_LOCKED: &str = "share.partition.max.record.locks";
 pub const RETRY_DELAY: &str = "share.retry.delay.ms";
 /// Whether each partition has one job in flight, in the order of offsets. Kafka has no such setting.
 pub const ORDERED: &str = "share.ordered.delivery.enable";
+/// The longest delay that a producer may set, in milliseconds. With 0, the queue doesn't read
+/// [`DELIVER_AT`](super::DELIVER_AT). Kafka has no such setting.
+pub const DELAY_MAX: &str = "share.delivery.delay.max.ms";
 /// The topic that gets copies of dead jobs; empty for none.
 pub const DEAD_LETTER: &str = "errors.deadletterqueue.topic.name";
 /// Whether the queue remembers the jobs that it has copied there. Kafka has no such setting.
@@ -41,12 +44,13 @@ pub const UNCOMMITTED: &str = "read_uncommitted";
 pub const RETRY_DELAY_MAX: Duration = Duration::from_secs(3600);
 
 /// All settings with their defaults.
-pub const ALL: [(&str, &str); 15] = [
+pub const ALL: [(&str, &str); 16] = [
     (LOCK, "30000"),
     (DELIVERIES, "5"),
     (MAX_LOCKED, "2000"),
     (RETRY_DELAY, "0"),
     (ORDERED, "false"),
+    (DELAY_MAX, "0"),
     (DEAD_LETTER, ""),
     (REMEMBERS, "true"),
     (COPIES_RECORD, "false"),
@@ -63,7 +67,7 @@ pub const ALL: [(&str, &str); 15] = [
 pub const SAFE: [(&str, &str); 3] = [(RETRY_DELAY, "1000"), (ISOLATION, COMMITTED), (FROM, "earliest")];
 
 /// The settings that version 0.7 can't load, and that have an effect.
-pub const SCHEDULING: [&str; 1] = [ORDERED];
+pub const SCHEDULING: [&str; 2] = [ORDERED, DELAY_MAX];
 
 /// Where a queue begins in a topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,6 +95,8 @@ pub struct Settings {
     pub retry_delay: Duration,
     /// See [`ORDERED`].
     pub is_ordered: bool,
+    /// See [`DELAY_MAX`].
+    pub delay_max: Duration,
     /// See [`DEAD_LETTER`].
     pub dead_letter: Option<TopicName>,
     /// See [`REMEMBERS`].
@@ -170,6 +176,7 @@ impl Settings {
             max_locked: texts.number(MAX_LOCKED, 1..=10_000, "1 to 10000 jobs of a partition can be locked")?,
             retry_delay: texts.millis(RETRY_DELAY, 0..=3_600_000, "the retry delay is 0 to 1h")?,
             is_ordered: texts.switch(ORDERED)?,
+            delay_max: texts.millis(DELAY_MAX, 0..=604_800_000, "the longest delay is 0 to 7d")?,
             dead_letter: texts.read(DEAD_LETTER, "dead letters need the name of a topic, or none", |text| {
                 if text.is_empty() { Some(None) } else { text.parse().ok().map(Some) }
             })?,
@@ -182,6 +189,12 @@ impl Settings {
             session: texts.millis(SESSION, 1_000..=1_800_000, "a session lasts 1s to 30m")?,
             heartbeat: texts.millis(HEARTBEAT, 100..=600_000, "heartbeats are 100ms to 10m apart")?,
         };
+        if settings.is_ordered && !settings.delay_max.is_zero() {
+            return Err(format!(
+                "an ordered queue can't delay jobs, since one would hold back its partition; turn off {ORDERED} \
+                 (--ordered=false) or {DELAY_MAX} (--delay-max 0s)"
+            ));
+        }
         // A member would be removed between two heartbeats.
         Ok(Settings { heartbeat: settings.heartbeat.min(settings.session / 3), ..settings })
     }
@@ -228,8 +241,13 @@ mod tests {
 
     #[test]
     fn each_number_has_its_range() {
-        let ranges =
-            [(LOCK, 1_000, 43_200_000), (DELIVERIES, 2, 1_000), (MAX_LOCKED, 1, 10_000), (RETRY_DELAY, 0, 3_600_000)];
+        let ranges = [
+            (LOCK, 1_000, 43_200_000),
+            (DELIVERIES, 2, 1_000),
+            (MAX_LOCKED, 1, 10_000),
+            (RETRY_DELAY, 0, 3_600_000),
+            (DELAY_MAX, 0, 604_800_000),
+        ];
         for (name, least, most) in ranges {
             let accepted = [least - 1, least, most, most + 1].map(|value: i64| with(name, &value.to_string()).is_ok());
             assert_eq!(accepted, [false, true, true, false], "{name}");

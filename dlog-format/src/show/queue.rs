@@ -56,6 +56,9 @@ struct SettingsJson<'a> {
     /// Whether each partition has one job in flight, in the order of offsets
     #[schema(required = false)]
     ordered: bool,
+    /// The longest delay that a producer may set; 0 if the queue ignores delays
+    #[schema(required = false)]
+    delay_max_ms: u64,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -221,6 +224,7 @@ impl<'a> QueueJson<'a> {
             isolation: isolation(queue),
             remember_dead: queue.remembers_dead,
             ordered: queue.is_ordered,
+            delay_max_ms: queue.delay_max.as_millis() as u64,
         };
         QueueJson {
             queue: &queue.queue,
@@ -272,7 +276,13 @@ fn isolation(queue: &QueueDescription) -> &'static str {
 
 /// The settings that are shown only if they are on.
 fn scheduling(queue: &QueueDescription) -> String {
-    if queue.is_ordered { ", ordered".to_owned() } else { String::new() }
+    if queue.is_ordered {
+        ", ordered".to_owned()
+    } else if queue.delay_max.is_zero() {
+        String::new()
+    } else {
+        format!(", delay max {}", exactly(queue.delay_max))
+    }
 }
 
 /// A setting's duration, without rounding.

@@ -64,7 +64,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         Ok(match request {
             Request::Configure(_) | Request::Define { .. } => Answer::Defined(queue.definition.clone()),
             Request::Preset(_) => return Err(GroupError::QueueExists),
-            Request::Status { .. } => Answer::Status(queue.status(turn.now.monotonic, has_room)),
+            Request::Status { .. } => Answer::Status(queue.status(turn.now.monotonic, self.queue_bytes)),
             Request::Seek { queue: name, topics, positions } => seek(turn, queue, &name, topics, positions)?,
             Request::Exchange(exchange) => Answer::Exchanged(queue.exchange(turn, exchange, has_room)),
             Request::Jobs { state, from, .. } => Answer::Jobs(queue.jobs(turn.now.monotonic, state, from)),

@@ -55,7 +55,7 @@ pub struct Settlement {
     pub holder: u64,
     #[prost(enumeration = "Verdict", tag = "3")]
     pub verdict: i32,
-    /// Replaces the retry delay of a release.
+    /// Replaces the retry delay of a release. Jobs that are given back wait for it too.
     #[prost(uint64, optional, tag = "4")]
     pub delay_ms: Option<u64>,
     /// The message of the dead letters, if the jobs die.
@@ -154,6 +154,9 @@ pub struct Exchanged {
     pub deliveries: u32,
     #[prost(bool, tag = "7")]
     pub is_committed: bool,
+    /// Unless it is 0, the leader delivers only the jobs that are due.
+    #[prost(uint32, tag = "8")]
+    pub delay_max_ms: u32,
 }
 
 /// Who has chosen a dead-letter topic. Neither field is set if authentication was off.

@@ -132,16 +132,14 @@ impl Ledger {
         let offsets = settlement.span.offsets();
         let held = self.runs.within(offsets.clone()).filter(|(_, jobs)| is_held(jobs, settlement.holder));
         let reason = |otherwise| if settlement.reason.is_empty() { otherwise } else { settlement.reason.as_str() };
+        let delay = settlement.delay_ms.map(Duration::from_millis);
         for (part, deliveries) in Vec::from_iter(held.map(|(part, jobs)| (part, jobs.deliveries))) {
             match settlement.verdict() {
                 Verdict::Accept | Verdict::Skip => self.runs.replace(step, part, None),
                 Verdict::Renew => self.runs.renew(step, part),
-                Verdict::GiveBack => self.delay(step, part, deliveries - 1, Duration::ZERO),
+                Verdict::GiveBack => self.delay(step, part, deliveries - 1, delay.unwrap_or_default()),
                 Verdict::Reject => self.kill(step, part, deliveries, reason("it was rejected")),
-                Verdict::Release => {
-                    let delay = settlement.delay_ms.map(Duration::from_millis);
-                    self.retry(step, part, deliveries, delay, reason("its last delivery was released"));
-                }
+                Verdict::Release => self.retry(step, part, deliveries, delay, reason("its last delivery was released")),
             }
         }
         if settlement.verdict() == Verdict::Skip && offsets.contains(&self.marks.next) {

@@ -254,6 +254,8 @@ pub struct Status {
     pub partitions: BTreeMap<Partition, Progress>,
     /// Whether only retries are handed out.
     pub is_full: bool,
+    /// Whether it or its coordinator has used half of the room for unfinished jobs.
+    pub is_half_full: bool,
     pub dropped: Dropped,
     /// The dead jobs with letters that it remembers.
     pub remembered: u64,

@@ -5,6 +5,7 @@ mod calls;
 mod configure;
 mod counting;
 pub(super) mod dead_letters;
+mod examining;
 mod jobs;
 mod letters;
 mod lines;

@@ -9,6 +9,7 @@ use super::unread::{self, Place};
 use crate::base::clock::wall_clock;
 use crate::state::context::NodeContext;
 use crate::state::groups::{Groups, MeasuredQueue};
+use dlog_core::queue::{Settings, outlasts_retention};
 use dlog_core::{Offset, text};
 use dlog_groups::queue::exchange::{Exchange, Offer, Span};
 use dlog_groups::queue::{Answer, Definition, Dropped, LetterChange, Progress, Request, Status};
@@ -17,9 +18,11 @@ use dlog_protocol::v1::{
     DescribeQueueResponse, JobCounts, NodeTrouble, QueueDefinition, QueuePartition, UnreadRecords,
 };
 use dlog_replication::Catalogue;
+use dlog_replication::catalogue::TopicInfo;
 use dlog_replication::health::REASONS_PER_CODE_MAX;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// How long health warns of lost and dropped jobs. Their counts stay.
 const LOSS_SHOWN_MS: i64 = 24 * 3_600_000;
@@ -28,6 +31,28 @@ const BEHIND_AFTER_MS: i64 = 3_600_000;
 
 pub fn definition(queue: &str, Definition { topics, own, .. }: Definition) -> QueueDefinition {
     QueueDefinition { queue: queue.to_owned(), topics: topics.into_iter().collect(), settings: own }
+}
+
+/// A topic's `retention.ms`, if that is too short for the delays that a queue allows.
+pub fn short_retention_ms(topic: &TopicInfo, settings: &Settings) -> Option<u64> {
+    topic.settings.age_limit().filter(|ms| outlasts_retention(settings.delay_max, Duration::from_millis(*ms)))
+}
+
+/// Nobody knows how long a limit in bytes keeps a record, so that counts once jobs wait.
+fn short_retention(catalogue: &Catalogue, status: &Status) -> Option<(String, String)> {
+    let Definition { topics, settings, .. } = &status.definition;
+    if settings.delay_max.is_zero() {
+        return None;
+    }
+    topics.iter().filter_map(|name| catalogue.topic_by_name(name)).find_map(|topic| {
+        let has_delayed = status.partitions.iter().any(|((id, _), it)| *id == topic.topic && it.delayed > 0);
+        let setting = match (short_retention_ms(topic, settings), topic.settings.retention_bytes()) {
+            (Some(ms), _) => format!("retention.ms={ms}"),
+            (None, Some(bytes)) if has_delayed => format!("retention.bytes={bytes}"),
+            _ => return None,
+        };
+        Some((topic.name.to_string(), setting))
+    })
 }
 
 /// One partition of a queue's topics.
@@ -124,6 +149,8 @@ fn describe(
         counted: status.counted,
         uncounted: letters::uncounted(catalogue, &status, found),
         letter_topics: letter_topics(catalogue, &status),
+        is_half_full: status.is_half_full,
+        short_retention: short_retention(catalogue, &status),
         ..MeasuredQueue::default()
     };
     let mut sum = JobCounts { ready: Some(0), ..JobCounts::default() };
@@ -186,7 +213,10 @@ pub fn issues(context: &NodeContext) -> Vec<NodeTrouble> {
         });
         issues.take(REASONS_PER_CODE_MAX)
     };
-    [uncopied, full, lost, dropped, dead, uncounted, behind].into_iter().flat_map(of_kind).collect()
+    [uncopied, full, half_full, deletes_delayed, lost, dropped, dead, uncounted, behind]
+        .into_iter()
+        .flat_map(of_kind)
+        .collect()
 }
 
 fn uncopied(queue: &str, MeasuredQueue { described, .. }: &MeasuredQueue) -> Option<Warning> {
@@ -202,11 +232,23 @@ fn full(queue: &str, MeasuredQueue { described, .. }: &MeasuredQueue) -> Option<
         "it hands out only retries, since its coordinator keeps too many unfinished jobs: {delayed} of its own are delayed, and {dying} dying"
     );
     let describe = text::command("dlog queue describe", &[queue], "");
-    Some((
-        "queue_full",
-        detail,
-        format!("find out why jobs fail, and let workers finish them; `{describe}` counts them"),
-    ))
+    Some(("queue_full", detail, format!("delay fewer jobs, or find out why they fail; `{describe}` counts them")))
+}
+
+fn half_full(queue: &str, MeasuredQueue { described, is_half_full, .. }: &MeasuredQueue) -> Option<Warning> {
+    let JobCounts { delayed, dying, .. } = described.jobs.filter(|_| *is_half_full && !described.full)?;
+    let detail = format!(
+        "half of the room for unfinished jobs is used, and at the limit new jobs wait: {delayed} of its own are delayed, and {dying} dying"
+    );
+    let describe = text::command("dlog queue describe", &[queue], "");
+    Some(("queue_half_full", detail, format!("delay fewer jobs, or find out why they fail; `{describe}` counts them")))
+}
+
+fn deletes_delayed(_: &str, measured: &MeasuredQueue) -> Option<Warning> {
+    let (topic, setting) = measured.short_retention.as_ref()?;
+    let detail = format!("topic {topic} has {setting}, and may delete jobs while they wait for their time");
+    let next = "keep retention.ms at twice the queue's --delay-max or more, and set retention.discard=new beside retention.bytes";
+    Some(("queue_retention_short", detail, next.to_owned()))
 }
 
 fn lost(_: &str, MeasuredQueue { described, .. }: &MeasuredQueue) -> Option<Warning> {

@@ -79,6 +79,10 @@ pub struct MeasuredQueue {
     pub dropped_ms: i64,
     /// Since when the oldest ready job has waited, in milliseconds since the Unix epoch.
     pub ready_since_ms: Option<i64>,
+    /// Whether it or its coordinator has used half of the room for unfinished jobs.
+    pub is_half_full: bool,
+    /// A topic that may delete the jobs that their producers have delayed, and the setting that does it.
+    pub short_retention: Option<(String, String)>,
 }
 
 /// The log of the coordinator with this number.

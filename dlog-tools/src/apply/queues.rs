@@ -25,6 +25,7 @@ const KEYS: &[&str] = &[
     "remember_dead",
     "isolation",
     "ordered",
+    "delay_max",
 ];
 
 #[derive(Debug)]
@@ -56,6 +57,7 @@ impl Queue {
         settings.remembers_dead = fields.value("remember_dead", units::switch)?;
         settings.isolation = fields.value("isolation", queue::isolation)?;
         settings.ordered = fields.value("ordered", units::switch)?;
+        settings.delay_max = fields.value("delay_max", units::duration)?;
         settings.from = Some(fields.value("from", queue::from)?.unwrap_or(From::Earliest).start());
         settings.check().map_err(|error| entry.error(&error.detail().message))?;
         let topics = BTreeSet::from_iter(fields.list("topics", str::parse::<TopicName>)?);
@@ -124,11 +126,12 @@ fn settings_of(queue: &QueueDescription) -> QueueSettings {
     settings.remembers_dead = Some(queue.remembers_dead);
     settings.isolation = Some(queue.isolation);
     settings.ordered = Some(queue.is_ordered);
+    settings.delay_max = Some(queue.delay_max);
     settings
 }
 
 /// The settings by their keys, as exactly as the cluster stores them.
-fn texts(settings: &QueueSettings) -> [(&'static str, Option<String>); 8] {
+fn texts(settings: &QueueSettings) -> [(&'static str, Option<String>); 9] {
     let duration = |time: Duration| match time.subsec_millis() {
         0 => format!("{}s", time.as_secs()),
         _ => format!("{}ms", time.as_millis()),
@@ -143,6 +146,7 @@ fn texts(settings: &QueueSettings) -> [(&'static str, Option<String>); 8] {
         ("remember_dead", settings.remembers_dead.map(|is_on| is_on.to_string())),
         ("isolation", settings.isolation.map(isolation)),
         ("ordered", settings.ordered.map(|is_on| is_on.to_string())),
+        ("delay_max", settings.delay_max.map(duration)),
     ]
 }
 
@@ -158,6 +162,7 @@ impl Change<'_> {
             admin.create_queue(name, &self.added, &settings).await?;
         }
         queue::warn_of_topics(&admin, name, &self.added, settings.dead_letter.as_deref()).await;
+        crate::queue_losses::warn_of_delays(&admin, name).await;
         Ok(())
     }
 }

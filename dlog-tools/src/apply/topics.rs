@@ -191,12 +191,18 @@ async fn warn_of_losses(client: &Client, found: &TopicDescription, changed: &Con
     let name = &found.name;
     tables::warn_of_conversion(client, found, changed).await;
     tables::warn_of_retention(name, changed, after);
-    if dlog_jobs::compacts(changed) {
-        Queues::find(client).await.of_compaction(name).into_iter().for_each(out::note);
+    let deletion = DeletionJson::of(&client.admin(), name, changed).await;
+    if deletion.is_none() && !crate::queue_losses::changes_retention(changed) {
+        return false;
     }
-    let Some(deletion) = DeletionJson::of(&client.admin(), name, changed).await else { return false };
+    let queues = Queues::find(client).await;
+    if dlog_jobs::compacts(changed) {
+        queues.of_compaction(name).into_iter().for_each(out::note);
+    }
+    queues.of_delays(name, after).into_iter().for_each(out::note);
+    let Some(deletion) = deletion else { return false };
     out::note(deletion.warning(name));
-    Queues::find(client).await.of_retention(name).into_iter().for_each(out::note);
+    queues.of_retention(name).into_iter().for_each(out::note);
     true
 }
 

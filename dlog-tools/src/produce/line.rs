@@ -8,6 +8,7 @@ use dlog_client::encryption::is_sealed;
 use dlog_client::{Header, Record, TimestampMs};
 use dlog_format::out;
 use dlog_format::records::framing::UsedSchemas;
+use dlog_format::records::schedule::Schedule;
 use dlog_format::records::time::Unit;
 use dlog_format::records::{envelope, malformed};
 use std::borrow::Cow;
@@ -28,6 +29,8 @@ pub struct LineFormat {
     pub stamp: Option<Stamp>,
     /// Headers that every record gets.
     pub headers: Vec<Header>,
+    /// When queues may deliver the records.
+    pub schedule: Option<Schedule>,
     /// The schemas of keys and values.
     pub encoding: Option<Arc<Encoding>>,
 }
@@ -93,6 +96,12 @@ impl LineFormat {
             true => self.parse_record(&line)?,
             false => (self.parse_value(line)?, UsedSchemas::default()),
         };
+        if let Some(schedule) = self.schedule {
+            if is_sealed(&line.record) {
+                return Err("the record is encrypted already, and readers would refuse it with a delay".into());
+            }
+            schedule.apply(&mut line.record);
+        }
         if let Some(encoding) = &self.encoding {
             // A key from JSON has lost its quotes already.
             let is_typed = matches!(self.key, KeySource::Fixed(_) | KeySource::Separator(_));

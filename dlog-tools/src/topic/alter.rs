@@ -102,6 +102,11 @@ async fn alter_one(
     let admin = admin.only_topic(dlog_core::TopicId(before.id));
     tables::warn_of_conversion(client, &before, &config).await;
     let asked = config.clone();
+    if queue_losses::changes_retention(&config)
+        && let Ok(after) = admin.alter_topic(name, config.clone(), true).await
+    {
+        queue_losses::Queues::find(client).await.of_delays(name, &after).into_iter().for_each(out::note);
+    }
     if let Some(deletion) = DeletionJson::of(&admin, name, &config).await {
         // A change that the cluster refuses deletes nothing.
         let after = match args.replicas {

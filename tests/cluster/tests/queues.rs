@@ -5,6 +5,7 @@ mod copies;
 mod counted_letters;
 mod dead_jobs;
 mod dead_letters;
+mod delays;
 mod lives;
 mod logs;
 mod losses;

@@ -198,6 +198,8 @@ pub struct Counts {
     pub redrives_killed: u64,
     /// Accepted jobs of an ordered queue.
     pub ordered_jobs: u64,
+    /// How often a leader has locked a job that wasn't due.
+    pub jobs_withheld: u64,
     /// Transactions that coordinators have committed.
     pub commits: u64,
     /// Those that they have aborted on request, or for a new epoch.

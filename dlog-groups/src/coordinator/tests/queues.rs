@@ -141,6 +141,21 @@ fn a_delay_survives_a_failover_and_a_clock_that_was_ahead() {
 }
 
 #[test]
+fn waiting_for_its_time_costs_a_job_no_delivery() {
+    let mut world = World::with_queue(&[(DELIVERIES, "2")]);
+    for _ in 0..5 {
+        assert_eq!(locks(&world.exchange(take(1, 1, 0..1))), [(0..1, 1)]);
+        let mut back = settle(1, 0..1, Verdict::GiveBack);
+        back.settlements[0].delay_ms = Some(5_000);
+        world.exchange(back);
+        world.fail_over();
+        world.pass(4_000);
+        assert_eq!((locks(&world.exchange(take(1, 1, 0..1))), world.progress().delayed), (vec![], 1));
+        world.pass(1_001);
+    }
+}
+
+#[test]
 fn deleted_jobs_are_lost_unless_they_are_locked_or_were_no_jobs() {
     let mut world = World::with_queue(&[]);
     world.exchange(take(1, 4, 0..20));

@@ -1,14 +1,18 @@
-//! A take: the coordinator locks offsets, and this node reads them. What it can't deliver, it
-//! reports in a second exchange.
+//! A take: the coordinator locks offsets, and this node reads them. What it can't deliver, or
+//! what is not due, it reports in a second exchange.
 
 use super::QueueApi;
+use super::examining::{Part, examine};
+use crate::base::clock::wall_clock;
 use crate::base::errors::{no_memory, shutting_down};
 use crate::shard::read::{Content, PartitionReader, Wanted};
 use crate::shard::replicas::ReplicaHandle;
 use bytes::Bytes;
 use dlog_core::Offset;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::queue::JOBS_MAX;
 use dlog_groups::queue::exchange::{Exchange, Exchanged, Lock, Offer, Settlement, Span, Verdict};
+use dlog_groups::queue::schedule::Examiner;
 use dlog_groups::request::Partition;
 use dlog_memory::Reservation;
 use dlog_protocol::Isolation;
@@ -108,6 +112,10 @@ impl Source {
 }
 
 impl Taken {
+    fn count(&self) -> u64 {
+        self.jobs.iter().map(|jobs| jobs.lock.span.end - jobs.lock.span.first).sum()
+    }
+
     /// Replaces it with the result of a later search, which has settled nothing.
     fn followed_by(self, later: Taken) -> Taken {
         Taken { answer: Exchanged { refused: self.answer.refused, ..later.answer }, ..later }
@@ -202,11 +210,15 @@ impl QueueApi {
     /// Takes until it has a job, or the coordinator has none.
     async fn search(&self, take: &Take, settlements: Vec<Settlement>) -> Result<Taken, ErrorDetail> {
         let deadline = Instant::now() + SEARCH_FOR;
-        let mut taken = self.round(take, settlements).await?;
+        let mut count = take.count;
+        let mut taken = self.round(take, settlements, count).await?;
         while taken.jobs.is_empty() && !taken.answer.locks.is_empty() {
-            let text = "it takes long to pass offsets that have no jobs; try again";
+            // Otherwise each job that isn't due would cost two synced steps.
+            let more = if taken.answer.delay_max_ms > 0 { count.saturating_mul(2).min(JOBS_MAX) } else { 0 };
+            count = take.count.max(more);
+            let text = "it takes long to pass offsets that have no jobs that are due; try again";
             let later = match Instant::now() < deadline {
-                true => self.round(take, Vec::new()).await,
+                true => self.round(take, Vec::new(), count).await,
                 false => Err(ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Storage, text)),
             };
             match later {
@@ -220,7 +232,8 @@ impl QueueApi {
         Ok(taken)
     }
 
-    async fn round(&self, take: &Take, settlements: Vec<Settlement>) -> Result<Taken, ErrorDetail> {
+    /// Locks up to `count` offsets, which may be more than the take wants.
+    async fn round(&self, take: &Take, settlements: Vec<Settlement>, count: u32) -> Result<Taken, ErrorDetail> {
         let mut error = None;
         let mut offers = Vec::new();
         for source in &take.sources {
@@ -229,22 +242,24 @@ impl QueueApi {
                 None => offers.push(source.offer()),
             }
         }
-        let Take { holder, is_kafka, count, .. } = *take;
+        let Take { holder, is_kafka, .. } = *take;
         let exchange =
             Exchange { queue: take.queue.clone(), settlements, is_kafka, holder, count, offers, ..Exchange::default() };
         let mut answer = self.exchange(exchange).await?;
         answer.locks.sort_unstable_by_key(|lock| lock.span);
 
+        // If the queue has just stopped delaying jobs, nothing would cut the locks to the wanted count.
+        let mut has_room = count == take.count || answer.delay_max_ms > 0;
         let mut taken =
             Taken { answer, jobs: Vec::new(), memory: self.context().memory().answers.reservation(), error };
         let mut reports = Vec::new();
         let deadline = Instant::now() + READS_BEGIN_WITHIN;
-        let mut has_room = true;
         for mut lock in taken.answer.locks.clone() {
             let source = take.sources.iter().find(|source| source.partition == lock.span.partition());
             let source = source.filter(|source| self.lines.failure(&take.queue, source.replica.log).is_none());
             if let Some(source) = source.filter(|_| has_room && Instant::now() < deadline) {
-                let read = timeout(READ_WITHIN, self.read(take, source, &mut lock, &mut taken, &mut reports)).await;
+                let read =
+                    timeout(READ_WITHIN, self.read(take, source, &mut lock, &mut taken, &mut reports, deadline)).await;
                 let read = read.unwrap_or_else(|_| Err(too_slow()));
                 has_room = read != Ok(false);
                 if let Err(error) = read.map_err(|error| source.unreadable(error)) {
@@ -269,6 +284,7 @@ impl QueueApi {
         lock: &mut Lock,
         taken: &mut Taken,
         reports: &mut Vec<Settlement>,
+        deadline: Instant,
     ) -> Result<bool, ErrorDetail> {
         let isolation = if taken.answer.is_committed { Isolation::Committed } else { Isolation::Uncommitted };
         let reader = PartitionReader::new(&source.replica, isolation);
@@ -287,33 +303,57 @@ impl QueueApi {
             }
             let offsets = Offset(lock.span.first)..Offset(lock.span.end);
             let bytes_max = take.bytes_max.saturating_sub(taken.memory.bytes());
-            let wanted = Wanted { offsets, bytes_max, is_plain: !take.is_kafka };
+            let wanted = Wanted { offsets, bytes_max, is_plain: !take.is_kafka || taken.answer.delay_max_ms > 0 };
             for piece in reader.pieces(&self.splits, self.context().memory(), &wanted).await? {
-                let bytes = taken.memory.bytes() + piece.bytes();
                 let span = Span::new(source.partition, piece.offsets.start.0..piece.offsets.end.0);
-                match piece.content {
-                    Content::Batch(_) if bytes > take.bytes_max && !taken.jobs.is_empty() => return Ok(false),
-                    Content::Batch(batch) => {
-                        taken.memory.resize(bytes).await.map_err(|_| no_memory())?;
-                        reader.count_sent(
-                            std::slice::from_ref(&batch),
-                            piece.offsets.start,
-                            &self.context().metrics().consumed,
-                        );
-                        taken.jobs.push(Jobs { lock: Lock { span, ..*lock }, batch });
-                    }
-                    Content::Nothing => reports.push(Settlement::new(span, take.holder, Verdict::Skip)),
+                let parts = match piece.content {
+                    Content::Batch(batch) => self.parts_of(take, taken, span, batch),
+                    Content::Nothing => vec![Part::Withheld(Settlement::new(span, take.holder, Verdict::Skip))],
                     // The next offer has the new log start, and so they are counted as lost.
                     Content::Deleted => return Ok(true),
-                    Content::Undecodable => {
-                        let reason = "its batch can't be decoded".to_owned();
-                        reports.push(Settlement { reason, ..Settlement::new(span, take.holder, Verdict::Reject) });
+                    Content::Undecodable => vec![Part::undecodable(span, take.holder)],
+                };
+                for part in parts {
+                    let end = part.span().end;
+                    match part {
+                        Part::Withheld(settlement) => reports.push(settlement),
+                        Part::Due(span, batch) => {
+                            let bytes = taken.memory.bytes() + batch.len();
+                            if bytes > take.bytes_max && !taken.jobs.is_empty() {
+                                return Ok(false);
+                            }
+                            taken.memory.resize(bytes).await.map_err(|_| no_memory())?;
+                            let consumed = &self.context().metrics().consumed;
+                            reader.count_sent(std::slice::from_ref(&batch), Offset(span.first), consumed);
+                            taken.jobs.push(Jobs { lock: Lock { span, ..*lock }, batch });
+                        }
                     }
+                    lock.span.first = end.min(lock.span.end);
                 }
-                lock.span.first = span.end.min(lock.span.end);
+                if lock.span.first < span.end.min(lock.span.end) {
+                    return Ok(false);
+                }
+            }
+            // Jobs that aren't due fill no answer, so only the time bounds their reads.
+            if taken.answer.delay_max_ms > 0 && Instant::now() >= deadline {
+                break;
             }
         }
         Ok(lock.span.offsets().is_empty())
+    }
+
+    /// The parts of a batch, as far as the take wants more jobs.
+    fn parts_of(&self, take: &Take, taken: &Taken, span: Span, batch: Bytes) -> Vec<Part> {
+        if taken.answer.delay_max_ms == 0 {
+            return vec![Part::Due(span, batch)];
+        }
+        let confirmed = self.context().clock_agreement.confirmed_clock();
+        let examiner = Examiner {
+            delay_max: Duration::from_millis(taken.answer.delay_max_ms.into()),
+            now: confirmed.unwrap_or_else(wall_clock),
+            is_clock_confirmed: confirmed.is_some(),
+        };
+        examine(&examiner, take.holder, span, batch, u64::from(take.count).saturating_sub(taken.count()))
     }
 
     /// Settles jobs that reach no worker. If that fails, their locks run out.

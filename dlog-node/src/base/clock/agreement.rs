@@ -9,6 +9,9 @@ use dlog_core::TimestampMs;
 use dlog_storage::log::retention::{ClockGuard, ClockVerdict, SETTLE_MS};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+/// A smaller step of the wall clock leaves the last comparison valid.
+const STEP_MS_MAX: u64 = 1_000;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Verdict {
     /// Too few nodes answered.
@@ -33,6 +36,8 @@ struct State {
     /// How far the median of the nodes' clocks is ahead of this one, in milliseconds.
     correction_ms: i64,
     guard: ClockGuard,
+    /// How far the wall clock was ahead of the monotonic one at the comparison, in milliseconds.
+    compared_lead_ms: i64,
 }
 
 impl Default for ClockAgreement {
@@ -46,6 +51,23 @@ impl ClockAgreement {
     /// clocks, so that one of them can't move it, even by less than what counts as a difference.
     pub fn wall_clock(&self) -> Option<TimestampMs> {
         self.judge(|| (wall_clock(), self.monotonic.now().0 / 1_000_000))
+    }
+
+    /// The same time for what deletes nothing. After a jump it is back with the next comparison, whereas
+    /// [`ClockAgreement::wall_clock`] waits for an hour.
+    pub fn confirmed_clock(&self) -> Option<TimestampMs> {
+        self.confirm(wall_clock())
+    }
+
+    fn confirm(&self, wall: TimestampMs) -> Option<TimestampMs> {
+        let state = self.state();
+        let has_jumped = self.lead_ms(wall).abs_diff(state.compared_lead_ms) > STEP_MS_MAX;
+        (state.verdict == Verdict::Agrees && !has_jumped)
+            .then(|| TimestampMs(wall.0.saturating_add(state.correction_ms)))
+    }
+
+    fn lead_ms(&self, wall: TimestampMs) -> i64 {
+        wall.0.saturating_sub_unsigned(self.monotonic.now().0 / 1_000_000)
     }
 
     /// The clocks are read under the lock, since the guard needs them in order.
@@ -75,6 +97,7 @@ impl ClockAgreement {
     pub(crate) fn note(&self, verdict: Verdict, correction_ms: i64) -> Verdict {
         let mut state = self.state();
         state.correction_ms = correction_ms;
+        state.compared_lead_ms = self.lead_ms(wall_clock());
         let before = std::mem::replace(&mut state.verdict, verdict);
         drop(state);
         // The guard must see the clock before a jump.
@@ -107,6 +130,7 @@ mod tests {
         agreement.note(Verdict::Agrees, 0);
         let ahead = TimestampMs(wall_clock().0 + 30 * 86_400_000);
         assert_eq!(agreement.judge(|| (ahead, 1_000)), None);
+        assert_eq!((agreement.confirm(ahead), agreement.confirmed_clock().is_some()), (None, true));
         assert_eq!(agreement.judge(|| (TimestampMs(ahead.0 + 1_000), 2_000)), None, "it has to settle");
     }
 }

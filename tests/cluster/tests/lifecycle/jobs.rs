@@ -15,6 +15,8 @@ enum State {
     Ready,
     Locked,
     Delayed,
+    /// Its producer has delayed it beyond the end of the test.
+    Scheduled,
     Accepted,
     Dead,
 }
@@ -49,6 +51,11 @@ pub fn work(life: &mut Life) {
     retry_dead(life);
     for offset in offsets_in(&life.jobs, State::Locked) {
         settle(life, offset, State::Ready, Some("release --delay 0s"));
+    }
+    if life.is_upgraded() {
+        life.user(&format!("queue alter {QUEUE} --delay-max 2d --timeout 60s")).ok();
+        life.user(&format!("produce {TOPIC} --delay 1d --timeout 60s")).stdin("never\n").ok();
+        life.jobs.push(Job { state: State::Scheduled, deliveries: 0, receipt: String::new() });
     }
     produce(life, OUTCOMES.len());
     let ready = offsets_in(&life.jobs, State::Ready);
@@ -118,11 +125,14 @@ pub fn count(life: &mut Life) {
     super::letters::count(life);
     let [ready, locked, delayed, dead] =
         [State::Ready, State::Locked, State::Delayed, State::Dead].map(|state| offsets_in(&life.jobs, state).len());
-    let wanted = json!([ready, locked, delayed, dead, 0, 0]);
-    wait::until_ok(&format!("{QUEUE} counts {wanted}"), wait::LONG, || {
+    let scheduled = offsets_in(&life.jobs, State::Scheduled).len();
+    // A leader whose clock wasn't confirmed yet has asked for a short wait, after which the job counts as ready.
+    let allowed = (0..=scheduled).map(|early| json!([ready + early, locked, delayed + scheduled - early, dead, 0, 0]));
+    let wanted = Vec::from_iter(allowed);
+    wait::until_ok(&format!("{QUEUE} counts {}", wanted[0]), wait::LONG, || {
         let found = life.user(&format!("queue describe {QUEUE} -o json --timeout 60s")).ok().json();
         let counts = ["ready", "locked", "delayed", "dead", "dying", "lost"].map(|state| found[state].clone());
-        if Value::from_iter(counts) == wanted { Ok(()) } else { Err(found.to_string()) }
+        if wanted.contains(&Value::from_iter(counts)) { Ok(()) } else { Err(found.to_string()) }
     });
 }
 
@@ -131,13 +141,14 @@ pub fn start(jobs: &[Job]) -> usize {
     jobs.iter().take_while(|job| matches!(job.state, State::Accepted | State::Dead)).count()
 }
 
-/// A restored queue delivers every job from its start offset on. It is then deleted for the next restore.
+/// A restored queue delivers every due job from its start offset on. It is then deleted for the next restore.
 pub fn assert_restored(cluster: &Cluster, saved: &[Job]) {
     if saved.is_empty() {
         return;
     }
     let dlog = |line: &str| cluster.dlog(line.split(' '));
-    let taken = take(dlog, &Vec::from_iter(start(saved)..saved.len()));
+    let due = (start(saved)..saved.len()).filter(|offset| saved[*offset].state != State::Scheduled);
+    let taken = take(dlog, &Vec::from_iter(due));
     dlog(&format!("queue accept {QUEUE}")).args(taken.values().map(|job| &job.receipt)).ok();
     dlog(&format!("queue delete {QUEUE} --yes")).ok();
 }

@@ -17,10 +17,13 @@ pub fn finish_a_topic(life: &mut Life) {
     life.note(format!("a queue hands out {}", topic.name));
     let options = ClientOptions::new(life.cluster().servers().split(',')).with_timeout(wait::LONG);
     let wanted = Vec::from_iter(topic.rows().into_iter().map(|row| (row.partition, row.offset, row.timestamp)));
+    // An ordered queue needs two synced steps for each job.
+    let is_ordered = wanted.len() <= 200 && life.is_upgraded();
     let work = async {
         let client = Client::lazy(options, life.user_login())?;
         let mut settings = QueueSettings::default();
         settings.lock = Some(10 * wait::LONG);
+        settings.ordered = is_ordered.then_some(true);
         client.admin().create_queue(QUEUE, &[topic.name], &settings).await?;
         let queue = client.queue(QUEUE);
         let held = queue.take(5, Duration::ZERO).await?;
@@ -36,7 +39,11 @@ pub fn finish_a_topic(life: &mut Life) {
         Ok::<_, Error>(finished)
     };
     let mut finished = tokio::runtime::Runtime::new().expect("a runtime").block_on(work).expect("the queue works");
-    finished.sort_unstable();
+    if is_ordered {
+        finished.sort_by_key(|(partition, ..)| *partition);
+    } else {
+        finished.sort_unstable();
+    }
     assert_eq!(finished, wanted);
     let left = life.user(&format!("queue describe {QUEUE} -o json --timeout 60s")).ok().json();
     assert!(["ready", "locked", "delayed", "dead", "lost"].iter().all(|state| left[state] == 0), "{left}");

@@ -1,5 +1,6 @@
 //! A job has one valid lock at a time, never comes after its accept, and ends accepted or copied.
 //! In an ordered queue, it never comes beside or after a later job of its partition.
+//! A delayed job is never delivered early.
 //! Times are in nanoseconds.
 
 use std::collections::BTreeMap;
@@ -13,6 +14,8 @@ pub struct Jobs {
     seen: BTreeMap<Job, History>,
     /// By partition, the start that the coordinator has last reported.
     starts: BTreeMap<u32, u64>,
+    /// By offset, the times that producers have set.
+    pub due: BTreeMap<u64, u64>,
     /// Whether the queue is ordered.
     pub is_ordered: bool,
 }
@@ -60,6 +63,17 @@ impl Jobs {
             }
         }
         Ok(())
+    }
+
+    /// A leader gives a locked job to its worker.
+    ///
+    /// # Errors
+    /// If its time has not come.
+    pub fn delivered(&self, job: Job, now: u64) -> Result<(), String> {
+        match self.due.get(&job.1) {
+            Some(due) if now < *due => Err(format!("the job {job:?} is delivered {} ns early", due - now)),
+            _ => Ok(()),
+        }
     }
 
     /// A holder sends a verdict that ends its lock.

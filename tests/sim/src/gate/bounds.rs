@@ -46,7 +46,7 @@ fn bound_of_mutant(mutant: Mutant) -> (Place, u64) {
         Mutant::ReadUnconfirmed => (groups, 80),
         Mutant::GrantBeforeRelease | Mutant::CommitOfAnyEpoch => (Place::Cluster(Shape::Members), 20),
         Mutant::FinishedBeforeCopy | Mutant::LetterSentUnclaimed | Mutant::UnsentLetterSettled => (queues, 20),
-        Mutant::RetryOvertaken => (queues, 20),
+        Mutant::RetryOvertaken | Mutant::DueByOwnClock => (queues, 20),
         Mutant::SettlementOfAnyHolder | Mutant::NextBeforeRun => (queues, 60),
         Mutant::CopyAtAnyEnd | Mutant::GapUnflagged => (Place::Cluster(Shape::Mirror), 5),
         Mutant::LearnerCounted => (moves, 250),

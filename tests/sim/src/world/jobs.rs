@@ -1,5 +1,5 @@
 //! The workers of a queue take, settle and pause. The coordinator is the real one; the queue's
-//! partitions are only ends that grow, since their leaders decide nothing.
+//! partitions are only ends that grow. Each worker is also their leader, and examines delayed jobs.
 
 use super::redrives::LETTER_TOPIC_ID;
 use super::{Event, Phase, World};
@@ -8,11 +8,13 @@ use crate::clients::{Answer, Asker};
 use crate::node::{Inbound, node_of};
 use crate::report::Failure;
 use crate::schedule::MILLISECOND;
-use dlog_core::queue::settings::{DEAD_LETTER, DELIVERIES, LOCK, ORDERED, RETRY_DELAY};
-use dlog_core::{PartitionIndex, ReplicaId, TopicId};
+use dlog_core::queue::settings::{DEAD_LETTER, DELAY_MAX, DELIVERIES, LOCK, ORDERED, RETRY_DELAY};
+use dlog_core::{PartitionIndex, Record, ReplicaId, TimestampMs, TopicId};
 use dlog_groups::queue::exchange::{Burial, Buried, Exchange, Exchanged, Offer, Settlement, Span, Verdict};
+use dlog_groups::queue::schedule::Examiner;
 use dlog_groups::queue::{self, Configure, Status};
 use dlog_groups::{GroupError, Request, coordinator_of};
+use std::time::Duration;
 
 const WORKERS: usize = 5;
 const PARTITIONS: u32 = 2;
@@ -29,6 +31,7 @@ pub(crate) struct Workers {
     attempts: u64,
     /// Where each partition ends. It grows while faults come.
     end: u64,
+    has_delays: bool,
     pub(super) is_made: bool,
     /// Whether the coordinator has said that all jobs are finished.
     is_done: bool,
@@ -38,6 +41,8 @@ pub(crate) struct Workers {
 struct Worker {
     /// Its jobs, with their holders.
     held: Vec<(Job, u64)>,
+    /// What it reports of the jobs that weren't due.
+    withheld: Vec<Settlement>,
     /// It repeats this until it has an answer, as a node does.
     exchange: Option<Exchange>,
     /// The attempt whose answer it awaits, and when it has asked.
@@ -58,7 +63,8 @@ impl World {
         let coordinator = coordinator_of(&self.groups[0].group);
         let mut names = (0..).map(|number| format!("queue-{number}"));
         self.jobs.queue = names.find(|name| coordinator_of(name) == coordinator).unwrap_or_default();
-        self.jobs.checker.is_ordered = self.client_random.u8(..3) == 0;
+        let kind = self.client_random.u8(..3);
+        (self.jobs.checker.is_ordered, self.jobs.has_delays) = (kind == 0, kind == 1);
         for worker in 0..WORKERS {
             self.jobs.workers.push(Worker::default());
             self.schedule.after(MILLISECOND, Event::Work { worker });
@@ -74,9 +80,7 @@ impl World {
         let pauses = self.phase == Phase::Safety && self.client_random.u8(..40) == 0;
         let most = if pauses { 3 * LOCK_NS } else { 60 * MILLISECOND };
         self.schedule.after(self.client_random.u64(MILLISECOND..most), Event::Work { worker });
-        // An ordered queue finishes fewer jobs in the same time.
-        let turns_per_job = if self.jobs.checker.is_ordered { 40 } else { 4 };
-        self.jobs.end += u64::from(self.phase == Phase::Safety && self.client_random.u8(..turns_per_job) == 0);
+        self.produce_job();
         // Each retry takes several of the small entries here, so quick ones can delay every answer for good.
         let patience = if self.phase == Phase::Safety { PATIENCE } else { 10 * PATIENCE };
         if self.jobs.workers[worker].awaits.is_some_and(|(_, asked)| now < asked + patience) {
@@ -87,6 +91,28 @@ impl World {
         let request = self.next_request(worker);
         self.jobs.workers[worker].awaits = Some((attempt, now));
         self.ask_queue(Asker::Worker { worker, attempt }, request);
+    }
+
+    fn produce_job(&mut self) {
+        // An ordered queue finishes fewer jobs in the same time.
+        let turns_per_job = if self.jobs.checker.is_ordered { 40 } else { 4 };
+        if self.phase != Phase::Safety || self.client_random.u8(..turns_per_job) > 0 {
+            return;
+        }
+        if self.jobs.has_delays && self.client_random.bool() {
+            // The longest ones are beyond the queue's limit.
+            let due_ms = self.schedule.now() / MILLISECOND + self.client_random.u64(..3_500);
+            self.jobs.checker.due.insert(self.jobs.end, due_ms * MILLISECOND);
+        }
+        self.jobs.end += 1;
+    }
+
+    /// While faults come, the leader's clock may be far ahead, and no majority then confirms it.
+    fn examiner(&mut self, answer: &Exchanged) -> Examiner {
+        let is_wrong = self.phase == Phase::Safety && self.random.u8(..10) == 0;
+        let now_ms = self.schedule.now() / MILLISECOND + if is_wrong { 3_600_000 } else { 0 };
+        let delay_max = Duration::from_millis(answer.delay_max_ms.into());
+        Examiner { delay_max, now: TimestampMs(now_ms as i64), is_clock_confirmed: !is_wrong }
     }
 
     pub(super) fn ask_queue(&mut self, asker: Asker, request: queue::Request) {
@@ -101,8 +127,15 @@ impl World {
         let queue = self.jobs.queue.clone();
         if !self.jobs.is_made {
             let ordered = if self.jobs.checker.is_ordered { "true" } else { "false" };
-            let settings =
-                [(LOCK, "1000"), (DELIVERIES, "3"), (RETRY_DELAY, "50"), (DEAD_LETTER, "dead"), (ORDERED, ordered)];
+            let delay_max = if self.jobs.has_delays { "2000" } else { "0" };
+            let settings = [
+                (LOCK, "1000"),
+                (DELIVERIES, "3"),
+                (RETRY_DELAY, "50"),
+                (DEAD_LETTER, "dead"),
+                (ORDERED, ordered),
+                (DELAY_MAX, delay_max),
+            ];
             let settings = settings.map(|(name, value)| (name.to_owned(), Some(value.to_owned()))).into();
             let topics = [TOPIC.to_owned()].into();
             return queue::Request::Configure(Configure { queue, topics, settings, ..Configure::default() });
@@ -118,7 +151,10 @@ impl World {
 
     fn draw_exchange(&mut self, worker: usize) -> Exchange {
         let Workers { queue, workers, checker, attempts, end, .. } = &mut self.jobs;
-        let mut settlements = Vec::new();
+        let mut settlements = std::mem::take(&mut workers[worker].withheld);
+        for Settlement { span, holder, .. } in &settlements {
+            checker.settling((span.index, span.first), *holder, false);
+        }
         workers[worker].held.retain(|(job, holder)| {
             let verdict = match self.client_random.u8(..20) {
                 _ if self.phase != Phase::Safety => Verdict::Accept,
@@ -168,9 +204,9 @@ impl World {
     }
 
     fn exchanged(&mut self, worker: usize, asked: u64, answer: &Exchanged) -> Result<(), String> {
-        let now = self.schedule.now();
+        let (now, examiner) = (self.schedule.now(), self.examiner(answer));
         let Workers { workers, checker, .. } = &mut self.jobs;
-        let Worker { held, exchange, .. } = &mut workers[worker];
+        let Worker { held, withheld, exchange, .. } = &mut workers[worker];
         let exchange = exchange.take().expect("an exchange was awaited");
         for (number, settlement) in (0..).zip(&exchange.settlements) {
             let job = (settlement.span.index, settlement.span.first);
@@ -187,7 +223,15 @@ impl World {
         }
         for job in answer.locks.iter().flat_map(|lock| jobs_of(lock.span)) {
             checker.locked(job, exchange.holder, asked, LOCK_NS, now)?;
-            held.push((job, exchange.holder));
+            let timed = |due: &u64| Record::default().with_deliver_at(TimestampMs((due / MILLISECOND) as i64));
+            let record = checker.due.get(&job.1).map(timed).unwrap_or_default();
+            if let Some(settlement) = examiner.withhold(span(job, 1), exchange.holder, &record.headers) {
+                self.counts.jobs_withheld += 1;
+                withheld.push(settlement);
+            } else {
+                checker.delivered(job, now)?;
+                held.push((job, exchange.holder));
+            }
         }
         Ok(())
     }

@@ -13,6 +13,10 @@ fn a_full_queue_hands_out_only_retries() {
             verdicts.map(|(offset, verdict)| Settlement::new(span(offset..offset + 1), 1, verdict)).collect();
         world.exchange(Exchange { queue: "q".into(), settlements, ..Exchange::default() });
         delayed += 500;
+        if delayed % 30_000 == 0 {
+            let Ok(Told::Status(status)) = world.tell(Asked::Status { queue: "q".into() }) else { panic!("no status") };
+            assert_eq!((status.is_half_full, status.is_full), (delayed >= 90_000, false), "with {delayed} jobs");
+        }
     }
     let stored: usize = world.state.0.iter().map(|(key, value)| key.len() + value.len()).sum();
     assert!(delayed > 100_000 && stored < 9 << 20, "{delayed} jobs take {stored} bytes");

@@ -1,0 +1,80 @@
+//! [`Examiner`]: decides whether the job that a partition's leader has read is due.
+//!
+//! The time is in the record, and is checked at each delivery. So the coordinator's timer only says
+//! when to look again, and nothing that moves or copies a queue can make a job early.
+
+use super::exchange::{Settlement, Span, Verdict};
+use dlog_core::mutants::{self, Mutant};
+use dlog_core::queue::DELIVER_AT;
+use dlog_core::{Header, TimestampMs};
+use std::time::Duration;
+
+/// A producer that asks for the longest delay may have a clock that is a little ahead.
+const TOLERANCE: Duration = Duration::from_secs(1);
+/// The shortest and the longest wait of a job whose leader can't rely on its clock.
+const UNCONFIRMED_WAIT_MIN: Duration = Duration::from_secs(1);
+const UNCONFIRMED_WAIT_MAX: Duration = Duration::from_secs(60);
+
+#[derive(Clone, Copy, Debug)]
+pub struct Examiner {
+    pub delay_max: Duration,
+    pub now: TimestampMs,
+    /// Whether a majority of the nodes has this time. Otherwise no job with a time is delivered, or dies of it.
+    pub is_clock_confirmed: bool,
+}
+
+impl Examiner {
+    /// What becomes of a locked job in place of its delivery; `None` if it is due.
+    pub fn withhold(&self, job: Span, holder: u64, headers: &[Header]) -> Option<Settlement> {
+        let header = headers.iter().rfind(|header| header.key == DELIVER_AT)?;
+        let reject = |reason| Some(Settlement { reason, ..Settlement::new(job, holder, Verdict::Reject) });
+        let wait = |delay: Duration| {
+            let delay_ms = Some(delay.as_millis() as u64);
+            Some(Settlement { delay_ms, ..Settlement::new(job, holder, Verdict::GiveBack) })
+        };
+        let Some(due_ms) = header.value.as_deref().and_then(|bytes| str::from_utf8(bytes).ok()?.parse::<i64>().ok())
+        else {
+            return reject(format!("its header {DELIVER_AT} is not a decimal number of milliseconds since 1970"));
+        };
+        let left = Duration::from_millis(due_ms.saturating_sub(self.now.0).try_into().unwrap_or(0));
+        if !self.is_clock_confirmed && !mutants::is(Mutant::DueByOwnClock) {
+            return wait(left.clamp(UNCONFIRMED_WAIT_MIN, UNCONFIRMED_WAIT_MAX));
+        }
+        if left > self.delay_max + TOLERANCE {
+            return reject(format!("its header {DELIVER_AT} asks for a longer delay than the queue's --delay-max"));
+        }
+        if left.is_zero() { None } else { wait(left) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// At the time 50,000, with a limit of 10 s.
+    fn fate(values: &[Option<&'static str>], is_clock_confirmed: bool) -> Option<(Verdict, Option<u64>)> {
+        let header = |value: &Option<&'static str>| Header { key: DELIVER_AT.into(), value: value.map(Into::into) };
+        let examiner = Examiner { delay_max: Duration::from_secs(10), now: TimestampMs(50_000), is_clock_confirmed };
+        let settlement = examiner.withhold(Span::default(), 1, &Vec::from_iter(values.iter().map(header)))?;
+        Some((settlement.verdict(), settlement.delay_ms))
+    }
+
+    #[test]
+    fn a_job_is_due_waits_or_dies_by_its_last_header() {
+        let (waits, dies) = (|ms| Some((Verdict::GiveBack, Some(ms))), Some((Verdict::Reject, None)));
+        for (value, confirmed, unconfirmed) in [
+            ("-9223372036854775808", None, waits(1_000)),
+            ("50000", None, waits(1_000)),
+            ("50001", waits(1), waits(1_000)),
+            ("61000", waits(11_000), waits(11_000)),
+            ("61001", dies, waits(11_001)),
+            ("9223372036854775807", dies, waits(60_000)),
+        ] {
+            assert_eq!([true, false].map(|it| fate(&[None, Some(value)], it)), [confirmed, unconfirmed], "{value}");
+        }
+        for value in ["", " 5", "5.0", "1e3", "2027-01-01", "9223372036854775808", "\0\0\0\0\0\0\0\u{5}"] {
+            assert_eq!(fate(&[Some(value)], false), dies, "{value:?}");
+        }
+        assert_eq!((fate(&[Some("0"), None], true), fate(&[], false)), (dies, None));
+    }
+}

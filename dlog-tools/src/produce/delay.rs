@@ -1,0 +1,50 @@
+//! The options of `dlog produce` that delay jobs.
+
+use dlog_client::Admin;
+use dlog_core::queue::{KIND, Settings, settings};
+use dlog_core::text::{command, escape};
+use dlog_format::out;
+use dlog_format::records::schedule::Schedule;
+use std::time::Duration;
+
+/// The queues only decide on a warning, so a cluster that is slow to tell isn't awaited.
+const WAIT: Duration = Duration::from_secs(2);
+
+#[derive(clap::Args, Debug)]
+pub struct DelayArgs {
+    /// Queues with --delay-max deliver each record only this long after it was read, at most 7d;
+    /// other readers get it at once
+    #[arg(long, value_name = "DURATION", value_parser = Schedule::after)]
+    delay: Option<Schedule>,
+    /// The same with a point in time, like 2030-01-01T09:00:00Z, or milliseconds since 1970
+    #[arg(long, value_name = "TIME", value_parser = Schedule::at, conflicts_with = "delay")]
+    deliver_at: Option<Schedule>,
+}
+
+impl DelayArgs {
+    pub fn schedule(&self) -> Option<Schedule> {
+        self.delay.or(self.deliver_at)
+    }
+
+    /// Names the topic's queues that would ignore the delay, or let its jobs die.
+    pub async fn warn(&self, admin: &Admin, topic: &str) {
+        let Some(schedule) = self.schedule() else { return };
+        // A login that may only write can't see the queues.
+        let _ = tokio::time::timeout(WAIT, warn_of_queues(admin, topic, schedule.delay())).await;
+    }
+}
+
+async fn warn_of_queues(admin: &Admin, topic: &str, delay: Duration) -> Result<(), dlog_client::Error> {
+    for group in admin.list_groups_of(topic).await?.into_iter().filter(|group| group.kind == KIND) {
+        let mut own = admin.queue_definition(&group.group).await?.settings;
+        own.retain(|name, _| name == settings::DELAY_MAX);
+        let Ok(Settings { delay_max, .. }) = Settings::parse(&own) else { continue };
+        if delay > delay_max {
+            let fate =
+                if delay_max.is_zero() { "ignores the delay" } else { "allows less, so these jobs will be dead" };
+            let alter = command("dlog queue alter", &[&group.group], "--delay-max DURATION");
+            out::note(format!("warning: queue {} {fate}; `{alter}` changes that", escape(&group.group)));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,138 @@
+//! A job that its producer has delayed is never early, and waiting costs it no delivery.
+
+use super::{await_counts, coordinator, describe, dlog, numbers, ok, produce, take, with_queue};
+use crate::clocks;
+use dlog_cluster_tests::http::{Http, JSON};
+use dlog_cluster_tests::{Cluster, NodeOptions, Turn, skip, wait};
+use serde_json::Value;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+fn now_ms() -> u128 {
+    SystemTime::now().duration_since(UNIX_EPOCH).expect("it is after 1970").as_millis()
+}
+
+/// Takes so many jobs, none of which may be early or a redelivery. Returns their sorted numbers.
+fn take_due(cluster: &Cluster, count: usize) -> Vec<u64> {
+    let mut all = Vec::new();
+    wait::until("the jobs are due", wait::LONG, || {
+        let jobs = take(cluster, "--max-wait 2s --timeout 60s");
+        for job in &jobs {
+            let due_ms = job["headers"][0]["value"].as_str().map_or(0, |text| text.parse().expect("a time"));
+            assert!(due_ms <= now_ms() && job["delivery"] == 1, "{job}");
+        }
+        all.extend(numbers(&jobs));
+        (all.len() >= count).then_some(())
+    });
+    all.sort_unstable();
+    all
+}
+
+#[test]
+fn of_each_door_hold_up_no_other_job_and_wrong_ones_die_with_their_reasons() {
+    let turn = Turn::take("queue-delays");
+    let cluster = with_queue(&turn, 0, "--delay-max 1h --lock 1h --deliveries 2");
+    produce(&cluster, "t --delay 1h --compression zstd", 1_000..4_000);
+    produce(&cluster, "t --delay 2s", 0..1);
+    produce(&cluster, &format!("t --deliver-at {}", now_ms() + 1_500), 1..2);
+    let mut http = Http::to(&cluster.nodes[0]);
+    http.ask("POST /v1/topics/t/records?delay=2s", JSON, r#"{"value":"2"}"#).json(200);
+    http.ask("POST /v1/topics/t/records?lines&delay=1s", "", "3\n").json(200);
+    http.ask("POST /v1/topics/t/records?lines&delay=1h", "", "4000\n").json(200);
+    http.ask("POST /v1/topics/t/records?delay=8d", "", "x").json(400);
+    produce(&cluster, "t -H dlog.deliver.at=soon", 5_000..5_001);
+    cluster.dlog(["produce", "t", "--delay", "2h"]).stdin("5001\n").ok().expect_says(&["queue q allows less"]);
+    produce(&cluster, "t", 4..6);
+    assert_eq!(take_due(&cluster, 6), [0, 1, 2, 3, 4, 5]);
+    await_counts(&cluster, &[("delayed", 3_001), ("locked", 6), ("dead", 2)]);
+    let listed = ok(&cluster, "queue jobs q --state dead").text().to_string();
+    assert!(listed.contains("is not a decimal number") && listed.contains("a longer delay than"), "{listed}");
+
+    ok(&cluster, "queue create eager --topic t");
+    cluster.dlog(["produce", "t", "--delay", "1m"]).stdin("6\n").ok().expect_says(&["queue eager ignores the delay"]);
+    assert_eq!(numbers(&ok(&cluster, "queue take eager").json_lines()), [1_000]);
+    cluster.finish();
+}
+
+#[test]
+fn outlast_a_failover_a_seek_a_restore_and_a_mirror() {
+    let turn = Turn::take("queue-delay-copies");
+    let mut cluster = Cluster::start(&turn, 3);
+    cluster.create_topic("t", 1, &[]);
+    ok(&cluster, "queue create q --topic t --delay-max 1d --timeout 60s");
+    produce(&cluster, "t --delay 1h --timeout 60s", 0..3);
+    let assert_waits = |cluster: &Cluster| {
+        wait::until("the jobs are examined", wait::LONG, || {
+            assert_eq!(take(cluster, "-n 9 --timeout 60s"), [] as [Value; 0]);
+            (describe(cluster)["delayed"] == 3).then_some(())
+        });
+    };
+    assert_waits(&cluster);
+    let killed = coordinator(&cluster);
+    cluster.nodes[killed].kill();
+    assert_waits(&cluster);
+    cluster.restart(killed);
+    wait::until("it seeks", wait::LONG, || {
+        (dlog(&cluster, "queue seek q --topic t --to 0").code == Some(0)).then_some(())
+    });
+    assert_waits(&cluster);
+
+    let folder = turn.dir().join("backup").display().to_string();
+    ok(&cluster, &format!("cluster backup {folder}"));
+    let source = format!("--source {}", cluster.servers());
+    let copies = [
+        vec![format!("cluster restore {folder}")],
+        vec![format!("mirror run --once {source}"), format!("mirror promote {source}")],
+    ];
+    for (number, lines) in copies.iter().enumerate() {
+        let target = Cluster::start_in(&turn.dir().join(format!("target-{number}")), 1, &[]);
+        lines.iter().for_each(|line| drop(ok(&target, line)));
+        assert_waits(&target);
+        target.finish();
+    }
+    cluster.finish();
+}
+
+#[test]
+fn are_not_shortened_by_a_leader_whose_clock_is_ahead() {
+    let Some(library) = clocks::library() else {
+        return skip("clocks", "libfaketime is missing (package faketime)");
+    };
+    let turn = Turn::take("queue-delay-clock");
+    let files = [1, 2, 3].map(|number| turn.dir().join(format!("clock-{number}")));
+    let options = files.iter().zip(1..).map(|(file, number)| {
+        clocks::set_clock(file, "+0");
+        let mut options = NodeOptions::new(turn.dir(), &format!("n{number}"));
+        options.env = clocks::variables(&library, file);
+        options
+    });
+    let cluster = Cluster::form(options.collect());
+    cluster.create_topic("t", 1, &["--replicas", "1"]);
+    ok(&cluster, "queue create q --topic t --delay-max 1d --lock 1h --timeout 60s");
+    clocks::set_clock(&files[cluster.index_of(&cluster.leader_of("t", 0))], "+7200");
+    produce(&cluster, "t --delay 1h --timeout 60s", 0..1);
+    produce(&cluster, "t --timeout 60s", 1..2);
+    assert_eq!(take_due(&cluster, 1), [1]);
+    assert_eq!(take(&cluster, "--max-wait 3s --timeout 60s"), [] as [Value; 0]);
+    cluster.finish();
+}
+
+#[test]
+fn that_retention_would_cut_short_are_refused_or_warned_of() {
+    let turn = Turn::take("queue-delay-retention");
+    let cluster = with_queue(&turn, 0, "--delay-max 1h");
+    ok(&cluster, "topic create short --config retention.ms=7199999");
+    for line in ["queue alter q --topic short", "queue create other --topic short --delay-max 1h"] {
+        dlog(&cluster, line).expect_says(&["could delete jobs while they wait", "7200000"]);
+    }
+    dlog(&cluster, "queue alter q --ordered").expect_says(&["an ordered queue can't delay jobs"]);
+    ok(&cluster, "topic alter short --config retention.ms=7200000");
+    ok(&cluster, "queue alter q --topic short");
+    dlog(&cluster, "queue alter q --delay-max 61m").expect_says(&["could delete jobs while they wait"]);
+    for setting in ["retention.bytes=1073741824", "retention.ms=3600000"] {
+        let altered = ok(&cluster, &format!("topic alter t --config {setting} --dry-run"));
+        altered.expect_says(&[setting, "may delete the delayed jobs of queue q"]);
+    }
+    ok(&cluster, "topic alter t --config retention.ms=3600000");
+    assert!(cluster.wait_reason("queue_retention_short")["detail"].to_string().contains("topic t has retention.ms"));
+    cluster.finish();
+}
