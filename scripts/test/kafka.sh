@@ -92,6 +92,8 @@ part_shared() {
 part_queues() {
     DLOG_JAVA_CLIENTS=$(scripts/fetch/java-client.sh 4.4.0) DLOG_KAFKA_GO=$(scripts/fetch/kafka-go.sh) \
         scripts/test/interop.sh long_queues.py
+    DLOG_JAVA_CLIENTS=$(scripts/fetch/java-client.sh 4.4.0) DLOG_KAFKA_GO=$(scripts/fetch/kafka-go.sh) \
+        scripts/test/interop.sh long_schedules.py
     scripts/test/interop.sh long_queue_day.py
 }
 

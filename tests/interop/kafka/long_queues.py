@@ -95,12 +95,10 @@ def commands(servers, renew_ms=0):
     }
 
 
-class Queue(unittest.TestCase):
+class Workers(unittest.TestCase):
     def setUp(self):
         self.cluster = nodes.Nodes(3)
         self.addCleanup(self.cluster.stop)
-        self.dlog("topic create t failed --partitions 6")
-        self.dlog(f"queue create q --topic t --dead-letter failed --lock {LOCK_MS}ms --retry-delay 50ms")
         self.workers, self.holds, self.settled = {}, collections.defaultdict(list), set()
 
     def dlog(self, line, stdin=b""):
@@ -122,6 +120,17 @@ class Queue(unittest.TestCase):
                 else:
                     self.settled.add((job, hold))
 
+    def is_drained(self):
+        found = json.loads(self.dlog("queue describe q -o json"))
+        return not any(found[state] for state in ("ready", "locked", "delayed", "dying", "lost"))
+
+
+class Queue(Workers):
+    def setUp(self):
+        super().setUp()
+        self.dlog("topic create t failed --partitions 6")
+        self.dlog(f"queue create q --topic t --dead-letter failed --lock {LOCK_MS}ms --retry-delay 50ms")
+
     def all_work(self, producer):
         """Writes jobs until each worker has settled some more."""
         since = now_ms()
@@ -135,10 +144,6 @@ class Queue(unittest.TestCase):
             return all(counts[name] >= 100 for name in self.workers)
 
         nodes.until(have_worked, "every worker settles jobs")
-
-    def is_drained(self):
-        found = json.loads(self.dlog("queue describe q -o json"))
-        return not any(found[state] for state in ("ready", "locked", "delayed", "dying", "lost"))
 
     def check(self, record, dead):
         job = record["partition"], record["offset"]
