@@ -59,6 +59,13 @@ pub fn delayed(record: Record, delay: Duration) -> Record {
     record.with_deliver_at(TimestampMs(crate::producer::now().0.saturating_add_unsigned(delay_ms)))
 }
 
+/// For how much longer a record's header delays it, by this machine's clock. This is for dlog's own commands.
+#[doc(hidden)]
+pub fn delay_left(record: &Record) -> Duration {
+    let Some(Ok(time)) = dlog_core::queue::deliver_at(&record.headers) else { return Duration::ZERO };
+    Duration::from_millis(time.0.saturating_sub(crate::producer::now().0).try_into().unwrap_or(0))
+}
+
 /// A job that [`Queue::take`] has locked.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]

@@ -6,6 +6,7 @@ pub mod settings;
 pub use receipt::Receipt;
 pub use settings::{Begin, Settings};
 
+use crate::{Header, TimestampMs};
 use std::time::Duration;
 
 /// The `kind` of a group that is a queue.
@@ -59,6 +60,17 @@ pub fn check_settling(receipts: usize, delay: Option<Duration>, reason: &str) ->
         return Err(format!("the reason has {} bytes, and {REASON_BYTES_MAX} are allowed", reason.len()));
     }
     Ok(())
+}
+
+/// The header [`DELIVER_AT`] is no decimal number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct UnreadableTime;
+
+/// The time in a record's header [`DELIVER_AT`], if it has one.
+pub fn deliver_at(headers: &[Header]) -> Option<Result<TimestampMs, UnreadableTime>> {
+    let header = headers.iter().rfind(|header| header.key == DELIVER_AT)?;
+    let number = header.value.as_deref().and_then(|bytes| str::from_utf8(bytes).ok()?.parse().ok());
+    Some(number.map(TimestampMs).ok_or(UnreadableTime))
 }
 
 /// Whether records that are kept for `retention` may be deleted while their jobs wait for `delay_max`.

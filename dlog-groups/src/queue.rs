@@ -50,7 +50,6 @@ use ledger::{Ledger, Take};
 use letters::Letters;
 use members::Members;
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 use std::time::Duration;
 use stored::Held;
 
@@ -375,24 +374,29 @@ impl Queue {
 
     /// Returns the number of jobs that have changed.
     pub(crate) fn change_dead(&mut self, turn: &mut Turn<'_>, change: DeadChange, spans: &[Span]) -> u64 {
-        self.change_spans(turn, spans, |ledger, step, offsets| ledger.change_dead(step, offsets, change))
-    }
-
-    /// Returns the number of jobs that were finished.
-    pub(crate) fn discard_delayed(&mut self, turn: &mut Turn<'_>, spans: &[Span]) -> u64 {
-        self.change_spans(turn, spans, Ledger::finish_waiting)
-    }
-
-    fn change_spans(
-        &mut self,
-        turn: &mut Turn<'_>,
-        spans: &[Span],
-        change: impl Fn(&mut Ledger, &mut Step<'_>, Range<u64>) -> u64,
-    ) -> u64 {
         let mut count = 0;
         for span in spans {
             if self.ledgers.contains_key(&span.partition()) {
-                count += self.with(turn, span.partition(), |ledger, step| change(ledger, step, span.offsets()));
+                count += self.with(turn, span.partition(), |it, step| it.change_dead(step, span.offsets(), change));
+            }
+        }
+        count
+    }
+
+    /// Returns the number of jobs that were finished.
+    pub(crate) fn discard_delayed(
+        &mut self,
+        turn: &mut Turn<'_>,
+        spans: &[Span],
+        new_in: &BTreeMap<TopicId, String>,
+    ) -> u64 {
+        let mut count = 0;
+        for span in spans {
+            if new_in.get(&TopicId(span.topic)).is_some_and(|name| self.definition.topics.contains(name)) {
+                self.with(turn, span.partition(), |ledger, step| ledger.make_waiting(step, span.end));
+            }
+            if self.ledgers.contains_key(&span.partition()) {
+                count += self.with(turn, span.partition(), |ledger, step| ledger.finish_waiting(step, span.offsets()));
             }
         }
         count

@@ -156,7 +156,8 @@ export function queue(query, name) {
         mayInGroup("group", name) && changeButton("Retry all", () => change(view, "Retry"), "main"),
         mayInGroup("group_alter", name) && changeButton("Discard all", () => change(view, "Discard"), "")),
       reasonTable(view.reason, counted),
-      incomplete && h("p.bad", {}, `Jobs may be missing, since ${view.reason ? "their reasons are no longer kept, " : ""}you may not read their topics, or the dead-letter topic can't be read.`),
+      incomplete && h("p.bad", {}, `Jobs may be missing, since ${view.reason ? "their reasons are no longer kept, " : ""}you may not read their topics, or ${
+        shown === "delayed" ? "the backlog is too long to be searched" : "the dead-letter topic can't be read"}.`),
       jobs.length ? jobTable(view, jobs) : empty(skip || view.reason ? "This page has no jobs" : `No job is ${shown}`),
       (more || skip > 0) && h("p.foot", {},
         jobs.length > 0 && h("span", {}, `${count(skip + 1)}–${count(skip + jobs.length)}`),

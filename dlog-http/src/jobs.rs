@@ -26,8 +26,8 @@ pub struct JobListJson<'a> {
     jobs: Vec<ListedJobJson<'a>>,
     /// Whether there is a further page
     more: bool,
-    /// Whether jobs may be missing, since their topics are forbidden, their letters can't be read, or
-    /// a reason was asked for and theirs is unknown
+    /// Whether jobs may be missing, since their topics are forbidden, their letters can't be read,
+    /// their reasons are unknown, or the backlog was too long to be searched for delays
     incomplete: bool,
     /// With order=newest: the reasons of all dead jobs, the most frequent first
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -79,7 +79,10 @@ pub async fn list(mut call: Call) -> HttpResult {
     let enough = if needs_all { u64::MAX } else { skip + u64::from(limit) + 1 };
     let mut known = Known::find(&call.admin(), &queue, state, enough).await?;
     let counted = is_newest_first.then(|| known.reasons());
-    let left_out = reason.and_then(|reason| known.keep_reason(&reason));
+    let mut left_out = reason.and_then(|reason| known.keep_reason(&reason));
+    if state == JobState::Delayed && known.count() < enough {
+        left_out = known.add_unexamined(&call.caller.client, None).await?;
+    }
     let (client, hidden) = (&call.caller.client, known.hidden);
     let mut all =
         if is_newest_first { Jobs::open_newest_first(client, known).await } else { Jobs::open(client, known).await };
@@ -115,7 +118,7 @@ async fn change(mut call: Call, goal: Goal, overwrites: bool) -> HttpResult {
     let is_planned = call.query.switch("planned")?;
     let reason = call.query.one("reason")?;
     if reason.is_some() && (!is_all || goal == Goal::DiscardDelayed) {
-        return Err(Problem::invalid("reason chooses among all dead jobs, so it needs all=true"));
+        return Err(Problem::invalid("reason chooses among all dead jobs: it needs all=true, and no state=delayed"));
     }
     let mut plan = None;
     if is_planned && !is_dry_run {

@@ -4,7 +4,7 @@
 use crate::choosing::{Name, choose};
 use crate::partitions::Partitions;
 use crate::pass::{Kind, Pass};
-use crate::ranges::{Offsets, inside, length, pair};
+use crate::ranges::{Offsets, inside, joined, length, pair};
 use crate::records::Records;
 use crate::{Known, Plan};
 use dlog_client::v1::{DeadJobsChange, JobRange, JobState, LetterChange, LetterRange};
@@ -72,7 +72,14 @@ impl Change<'_> {
         let mut known = Known::find(&self.client.admin(), self.queue, state, u64::MAX).await?;
         if let Some(reason) = self.reason {
             report.problems.extend(known.keep_reason(reason));
+            if known.count() == 0 {
+                report.problems.push("no dead job has exactly this reason".to_owned());
+            }
         }
+        if self.goal == Goal::DiscardDelayed {
+            report.problems.extend(known.add_unexamined(self.client, self.jobs).await?);
+        }
+        let includes_new = known.has_unexamined;
         if let Some(names) = self.jobs {
             known = choose(self, known, names, &mut report.problems).await?;
         } else if known.hidden > 0 {
@@ -84,7 +91,7 @@ impl Change<'_> {
             plan.restrict(&mut known);
         }
         if self.goal == Goal::DiscardDelayed {
-            report.discarded += self.discard_delayed(&known.jobs).await?;
+            self.discard_delayed(&known, includes_new, report).await?;
             return Ok(Plan::of(&known));
         }
         // This comes before any change, so that the letters of jobs that die again are left alone.
@@ -117,11 +124,18 @@ impl Change<'_> {
         self.goal != Goal::Retry
     }
 
-    async fn discard_delayed(&self, jobs: &[JobRange]) -> Result<u64, Error> {
+    async fn discard_delayed(&self, known: &Known, includes_new: bool, report: &mut Report) -> Result<(), Error> {
         if self.is_dry_run {
-            return Ok(jobs.iter().map(length).sum());
+            report.discarded += known.count();
+            return Ok(());
         }
-        self.client.admin().discard_delayed_jobs(self.queue, jobs).await
+        let jobs = joined(known.jobs.iter().cloned());
+        let discarded = self.client.admin().discard_jobs(self.queue, &jobs, includes_new).await?;
+        report.discarded += discarded;
+        if let missed @ 1.. = known.count().saturating_sub(discarded) {
+            report.problems.push(format!("{missed} jobs no longer waited, and may have been delivered"));
+        }
+        Ok(())
     }
 
     async fn apply(

@@ -76,8 +76,7 @@ pub async fn choose(
 
 /// Leaves out what can't have any of the names.
 fn candidates(mut known: Known, names: &[Name]) -> Known {
-    let mut named = Offsets::default();
-    names.iter().for_each(|(topic, partition, at)| named.insert(topic, *partition, *at..at.saturating_add(1)));
+    let named = Offsets::of_names(names);
     let named_parts = |ranges: &[JobRange]| Vec::from_iter(ranges.iter().flat_map(|it| inside(named.divide(it))));
     let remembered = known.remembered.iter().filter_map(|range| range.letters.as_ref());
     let letter_topics = BTreeSet::from_iter(remembered.chain(&known.counted).chain(&known.unread).map(|it| &it.topic));

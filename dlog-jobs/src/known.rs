@@ -20,6 +20,8 @@ pub struct Known {
     pub(crate) deaths: Vec<Death>,
     /// The number of jobs in topics that the caller may not see.
     pub hidden: u64,
+    /// Whether the queue takes some of its delayed jobs for ready ones.
+    pub(crate) has_unexamined: bool,
     /// Below level 8, if the queue has a dead-letter topic.
     pub(crate) old_progress: Option<OldProgress>,
 }
@@ -86,6 +88,11 @@ impl Known {
         self.unread = progress.unread(admin).await?;
         self.old_progress = Some(progress);
         Ok(true)
+    }
+
+    /// The number of jobs in [`Known::ranges`].
+    pub fn count(&self) -> u64 {
+        self.ranges().map(length).sum()
     }
 
     /// The jobs that it knows without reading a letter.

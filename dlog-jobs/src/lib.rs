@@ -18,6 +18,7 @@ mod reasons;
 mod records;
 pub mod redrive;
 mod sender;
+mod unexamined;
 
 pub use bookkeeping::{delete_group, without_bookkeeping};
 pub use changing::{Change, Goal, Report};

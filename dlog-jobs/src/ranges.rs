@@ -10,6 +10,12 @@ use std::ops::Range;
 pub struct Offsets(BTreeMap<String, BTreeMap<(u32, u64), u64>>);
 
 impl Offsets {
+    pub fn of_names(names: &[(String, u32, u64)]) -> Offsets {
+        let mut named = Offsets::default();
+        names.iter().for_each(|(topic, partition, at)| named.insert(topic, *partition, *at..at.saturating_add(1)));
+        named
+    }
+
     pub fn insert(&mut self, topic: &str, partition: u32, offsets: Range<u64>) {
         if !offsets.is_empty() {
             self.0.entry(topic.to_owned()).or_default().insert((partition, offsets.start), offsets.end);

@@ -3,6 +3,7 @@
 use crate::Known;
 use crate::ranges::{length, pair, part};
 use dlog_client::v1::{Death, JobRange};
+use dlog_core::text::escape;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -69,7 +70,9 @@ impl Known {
     /// Leaves only the jobs that have died for this reason. Says what it has left out without knowing.
     pub fn keep_reason(&mut self, reason: &str) -> Option<String> {
         let (without, has_unread) = (self.reasons().without, !self.unread.is_empty());
-        let of_reason = self.matched().with_death.into_iter().filter(|(_, death)| death.reason == reason);
+        // A table shows a reason with its control characters escaped.
+        let has_it = |death: &Death| death.reason == reason || escape(&death.reason) == reason;
+        let of_reason = self.matched().with_death.into_iter().filter(|(_, death)| has_it(death));
         let kept = Vec::from_iter(of_reason.map(|(found, _)| found));
         (self.jobs, self.remembered, self.counted, self.unread) = Default::default();
         for Neighbours { jobs, letters } in kept {

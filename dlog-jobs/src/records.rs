@@ -33,9 +33,13 @@ impl Found {
 impl Records {
     /// Deleted topics and records are passed over. A queue may have aborted records as jobs.
     pub fn new(client: &Client, ranges: impl IntoIterator<Item = JobRange>) -> Records {
+        Records::with_isolation_of(&client.clone().with_isolation(Isolation::Uncommitted), ranges)
+    }
+
+    pub fn with_isolation_of(client: &Client, ranges: impl IntoIterator<Item = JobRange>) -> Records {
         let mut ranges = Vec::from_iter(ranges.into_iter().filter(|range| !range.topic.is_empty()));
         ranges.sort_by_key(|range| (range.topic_id, range.partition, range.first));
-        Records { client: client.clone().with_isolation(Isolation::Uncommitted), ranges: ranges.into(), reading: None }
+        Records { client: client.clone(), ranges: ranges.into(), reading: None }
     }
 
     pub async fn next(&mut self) -> Result<Option<Found>, Error> {

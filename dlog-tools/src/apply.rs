@@ -123,7 +123,9 @@ impl<'a> Plan<'a> {
     async fn new(client: &Client, declared: &'a Declared, args: &ApplyArgs) -> anyhow::Result<Plan<'a>> {
         let mut plan = Plan::default();
         let listed = client.admin().list_topics().await.context("can't list the topics")?;
-        let compared = stream::iter(&declared.topics).map(|topic| topic.compare(client, &listed));
+        let delaying = declared.queues.iter().filter(|queue| queue.settings.delay_max.is_some());
+        let delaying = Vec::from_iter(delaying.map(|queue| queue.name.as_str()));
+        let compared = stream::iter(&declared.topics).map(|topic| topic.compare(client, &listed, &delaying));
         plan.add(compared.buffered(COMPARED_AT_ONCE).collect().await, Change::Topic);
         let compared = stream::iter(&declared.queues).map(|queue| queue.compare(client, &declared.topics));
         plan.add(compared.buffered(COMPARED_AT_ONCE).collect().await, Change::Queue);

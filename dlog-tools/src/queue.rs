@@ -232,10 +232,14 @@ fn change(args: &ChangeArgs, mode: v1::QueueMode) -> anyhow::Result<Exit> {
                 .with_context(|| format!("can't create queue {shown}"))?;
             out::note(format!("created queue {shown}"));
         } else {
-            let before = if args.dead_letter.is_some() { admin.describe_queue(queue).await.ok() } else { None };
+            let needs_before = args.dead_letter.is_some() || args.delay_max.is_some();
+            let before = if needs_before { admin.describe_queue(queue).await.ok() } else { None };
             admin.alter_queue(queue, &topics, &settings).await.with_context(|| format!("can't alter queue {shown}"))?;
             out::note(format!("altered queue {shown}"));
-            let before = before.filter(|it| it.dead_waiting.is_none());
+            if let Some((before, delay_max)) = before.as_ref().zip(args.delay_max) {
+                queue_losses::warn_of_lower_limit(before, delay_max);
+            }
+            let before = before.filter(|it| it.dead_waiting.is_none() && args.dead_letter.is_some());
             if let Some(old) = before.and_then(|it| it.dead_letter).filter(|old| Some(old) != args.dead_letter.as_ref())
             {
                 out::note(format!(

@@ -132,8 +132,23 @@ impl Queues {
     }
 
     /// The warnings for a topic that gets these settings. Health warns of the queues that are unknown here.
-    pub fn of_delays(&self, topic: &str, config: &BTreeMap<String, String>) -> Vec<String> {
-        self.0.iter().flatten().filter_map(|known| of_delays(&known.queue, topic, config)).collect()
+    /// The `excepted` queues are about to get another limit.
+    pub fn of_delays(&self, topic: &str, config: &BTreeMap<String, String>, excepted: &[&str]) -> Vec<String> {
+        let queues = self.0.iter().flatten().filter(|known| !excepted.contains(&known.queue.queue.as_str()));
+        queues.filter_map(|known| of_delays(&known.queue, topic, config)).collect()
+    }
+
+    /// The warnings for a topic that gets more partitions.
+    pub fn of_added_partitions(&self, topic: &str) -> Vec<String> {
+        let queues = self.0.iter().flatten().map(|known| &known.queue);
+        let ordered = queues.filter(|queue| queue.is_ordered && queue.topics.iter().any(|own| own == topic));
+        let warning = |queue: &QueueDescription| {
+            let name = escape(&queue.queue);
+            format!(
+                "warning: keys move to other partitions, so in queue {name} their new jobs can overtake unfinished ones"
+            )
+        };
+        ordered.map(warning).collect()
     }
 
     /// The warnings for the dead jobs among the offsets that each partition loses.
@@ -194,9 +209,28 @@ pub async fn warn_of_delays(admin: &Admin, queue: &str) {
     }
 }
 
+/// Warns if a queue's new limit may cut short the delays of jobs that it has already.
+pub fn warn_of_lower_limit(queue: &QueueDescription, delay_max: Duration) {
+    if delay_max >= queue.delay_max || (queue.jobs.delayed == 0 && queue.jobs.ready == Some(0)) {
+        return;
+    }
+    let fate = if delay_max.is_zero() { "may come before their time" } else { "may die if they ask for more" };
+    let name = escape(&queue.queue);
+    dlog_format::out::note(format!(
+        "warning: with the lower limit, the delayed jobs that queue {name} has already {fate}"
+    ));
+}
+
 /// Whether a change of these settings can shorten the life of records.
 pub fn changes_retention(changed: &BTreeMap<String, String>) -> bool {
     changed.keys().any(|key| key.starts_with("retention.") || key == "cleanup.policy")
+}
+
+/// Whether a topic with these settings keeps its records for too short a time.
+pub fn is_retention_short(delay_max: Duration, config: &BTreeMap<String, String>) -> bool {
+    let deletes = config.get("cleanup.policy").is_none_or(|policy| policy.contains("delete"));
+    let retention = config.get("retention.ms").and_then(|ms| ms.parse().ok()).map(Duration::from_millis);
+    deletes && retention.is_some_and(|retention| outlasts_retention(delay_max, retention))
 }
 
 fn of_delays(queue: &QueueDescription, topic: &str, config: &BTreeMap<String, String>) -> Option<String> {
@@ -205,8 +239,7 @@ fn of_delays(queue: &QueueDescription, topic: &str, config: &BTreeMap<String, St
     if queue.delay_max.is_zero() || !deletes || !queue.topics.iter().any(|own| own == topic) {
         return None;
     }
-    let is_short = |ms| outlasts_retention(queue.delay_max, Duration::from_millis(ms));
-    let (key, cure) = if value("retention.ms").parse().is_ok_and(is_short) {
+    let (key, cure) = if is_retention_short(queue.delay_max, config) {
         ("retention.ms", format!("keep it at {} or more", 2 * queue.delay_max.as_millis()))
     } else if value("retention.bytes").parse::<u64>().is_ok() && value("retention.discard") != "new" {
         ("retention.bytes", "retention.discard=new refuses new records instead".to_owned())

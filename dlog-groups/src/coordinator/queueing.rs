@@ -69,7 +69,9 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
             Request::Exchange(exchange) => Answer::Exchanged(queue.exchange(turn, exchange, has_room)),
             Request::Jobs { state, from, .. } => Answer::Jobs(queue.jobs(turn.now.monotonic, state, from)),
             Request::ChangeDead { change, spans, .. } => Answer::Changed(queue.change_dead(turn, change, &spans)),
-            Request::DiscardDelayed { spans, .. } => Answer::Changed(queue.discard_delayed(turn, &spans)),
+            Request::DiscardDelayed { spans, new_in, .. } => {
+                Answer::Changed(queue.discard_delayed(turn, &spans, &new_in))
+            }
             Request::Letters { from, .. } => Answer::Letters(queue.list_letters(from)),
             Request::ChangeLetters { change, ranges, .. } => {
                 Answer::ChangedLetters(queue.change_letters(turn, change, &ranges))

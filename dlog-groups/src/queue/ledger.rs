@@ -212,6 +212,14 @@ impl Ledger {
         self.drop_dead_below(step, log_start);
     }
 
+    /// Makes a run of the new jobs below `end`, so that single ones can be finished. They stay ready.
+    pub(super) fn make_waiting(&mut self, step: &mut Step<'_>, end: u64) {
+        if self.marks.next < end {
+            self.runs.put(step, self.marks.next..end, waiting(step, 0, Duration::ZERO));
+            self.marks.next = end;
+        }
+    }
+
     /// Finishes the jobs among these offsets that wait for a delivery, and returns their number.
     pub(super) fn finish_waiting(&mut self, step: &mut Step<'_>, offsets: Range<u64>) -> u64 {
         let before = self.runs.waiting.jobs;

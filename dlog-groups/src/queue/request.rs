@@ -46,6 +46,8 @@ pub enum Request {
     DiscardDelayed {
         queue: String,
         spans: Vec<Span>,
+        /// In these topics, it also finishes those that were never handed out. Their offsets must exist.
+        new_in: BTreeMap<TopicId, String>,
     },
     /// Answered with [`Answer::Letters`]: the ranges from a letter on, or the first page.
     Letters {
@@ -106,6 +108,8 @@ impl Request {
 pub enum JobState {
     Locked,
     Delayed,
+    /// Only those that were handed out before.
+    Ready,
     Dying,
     /// Only those without letters.
     Dead,

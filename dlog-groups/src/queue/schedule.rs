@@ -5,7 +5,7 @@
 
 use super::exchange::{Settlement, Span, Verdict};
 use dlog_core::mutants::{self, Mutant};
-use dlog_core::queue::DELIVER_AT;
+use dlog_core::queue::{DELIVER_AT, deliver_at};
 use dlog_core::{Header, TimestampMs};
 use std::time::Duration;
 
@@ -26,14 +26,13 @@ pub struct Examiner {
 impl Examiner {
     /// What becomes of a locked job in place of its delivery; `None` if it is due.
     pub fn withhold(&self, job: Span, holder: u64, headers: &[Header]) -> Option<Settlement> {
-        let header = headers.iter().rfind(|header| header.key == DELIVER_AT)?;
+        let time = deliver_at(headers)?;
         let reject = |reason| Some(Settlement { reason, ..Settlement::new(job, holder, Verdict::Reject) });
         let wait = |delay: Duration| {
             let delay_ms = Some(delay.as_millis() as u64);
             Some(Settlement { delay_ms, ..Settlement::new(job, holder, Verdict::GiveBack) })
         };
-        let Some(due_ms) = header.value.as_deref().and_then(|bytes| str::from_utf8(bytes).ok()?.parse::<i64>().ok())
-        else {
+        let Ok(TimestampMs(due_ms)) = time else {
             return reject(format!("its header {DELIVER_AT} is not a decimal number of milliseconds since 1970"));
         };
         let left = Duration::from_millis(due_ms.saturating_sub(self.now.0).try_into().unwrap_or(0));

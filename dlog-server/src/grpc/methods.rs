@@ -45,7 +45,7 @@ pub(crate) fn entry(path: &str) -> Option<Entry> {
         ("dlog.v1.Queues", "Configure" | "Describe" | "Take" | "Settle" | "ListLocal") => Entry::Login,
         ("dlog.v1.Jobs", "ListJobs" | "ChangeDeadJobs" | "Preset") => Entry::Login,
         ("dlog.v1.DeadJobs", "Describe" | "ListLetters" | "ChangeLetters") => Entry::Login,
-        ("dlog.v1.DelayedJobs", "Discard") => Entry::Login,
+        ("dlog.v1.DelayedJobs", "Discard" | "ListReady") => Entry::Login,
         ("dlog.v1.Ids", "Next") => Entry::KnownLogin,
         ("dlog.v1.Security", "WhoAmI") => Entry::Login,
         ("dlog.v1.Security", "DescribeAccess" | "Audit") => Entry::Role(Permission::ADMIN),

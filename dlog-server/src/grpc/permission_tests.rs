@@ -147,6 +147,7 @@ fn of_queues() -> Vec<(&'static str, Vec<Right>, Vec<u8>)> {
         row!("DeadJobs/ChangeLetters", [group(Read)], ChangeDeadJobsRequest { queue: "q", change: v1::LetterChange::Retry }),
         row!("DeadJobs/ChangeLetters", [group(AlterConfigs)], ChangeDeadJobsRequest { queue: "q", change: v1::LetterChange::Discard }),
         row!("DelayedJobs/Discard", [group(AlterConfigs)], DescribeQueueRequest { queue: "q" }),
+        row!("DelayedJobs/ListReady", [group(Describe)], ListJobsRequest { queue: "q" }),
         row!("Jobs/ListJobs", [group(Describe)], ListJobsRequest { queue: "q", state: v1::JobState::Dead }),
         row!("Jobs/ChangeDeadJobs", [group(Read)], ChangeDeadJobsRequest { queue: "q", change: v1::DeadJobsChange::Retry }),
         row!("Jobs/ChangeDeadJobs", [group(AlterConfigs)], ChangeDeadJobsRequest { queue: "q", change: v1::DeadJobsChange::Discard }),

@@ -83,6 +83,10 @@ impl DelayedJobs for QueuesService {
     async fn discard(&self, request: Request<v1::DiscardDelayedRequest>) -> Answer<v1::DiscardDelayedResponse> {
         respond(self.0.context(), self.0.discard_delayed(&caller(&request), request.into_inner()).await)
     }
+
+    async fn list_ready(&self, request: Request<v1::ListJobsRequest>) -> Answer<v1::ListJobsResponse> {
+        respond(self.0.context(), self.0.list_ready(&caller(&request), request.into_inner()).await)
+    }
 }
 
 #[tonic::async_trait]

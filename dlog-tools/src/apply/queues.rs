@@ -3,7 +3,7 @@
 use super::difference::{Difference, setting};
 use super::file::Entry;
 use super::topics::Topic;
-use crate::queue;
+use crate::{queue, queue_losses};
 use anyhow::{Context, bail};
 use dlog_client::queue::{QueueDescription, QueueSettings};
 use dlog_client::{Client, Error, ErrorCode, Isolation};
@@ -30,7 +30,7 @@ const KEYS: &[&str] = &[
 
 #[derive(Debug)]
 pub struct Queue {
-    name: String,
+    pub name: String,
     pub topics: BTreeSet<TopicName>,
     /// Its `from` counts only for topics that the queue gains.
     pub settings: QueueSettings,
@@ -97,6 +97,7 @@ impl Queue {
                 admin.topic_id(topic).await.with_context(cannot)?;
             }
         }
+        self.check_delays(client, found.as_ref(), declared).await.with_context(cannot)?;
         for topic in present.iter().filter(|topic| !named.contains(&topic.as_str())) {
             let delete = text::command("dlog queue delete", &[&self.name], &text::flag("--topic", topic));
             out::note(format!("{object} keeps topic {topic}, which the file doesn't name; `{delete}` takes it out"));
@@ -113,6 +114,39 @@ impl Queue {
         }
         let change = Change { queue: self, exists: found.is_some(), added };
         Ok(Difference { object, details, needs_yes: false, change })
+    }
+
+    /// The cluster can't check this beforehand, since the topics may not have their settings yet.
+    async fn check_delays(
+        &self,
+        client: &Client,
+        found: Option<&QueueDescription>,
+        declared: &[Topic],
+    ) -> anyhow::Result<()> {
+        let mut after = QueueSettings::default();
+        after.ordered = self.settings.ordered.or(found.map(|found| found.is_ordered));
+        after.delay_max = self.settings.delay_max.or(found.map(|found| found.delay_max));
+        after.check()?;
+        let delay_max = after.delay_max.unwrap_or_default();
+        if let Some(found) = found {
+            queue_losses::warn_of_lower_limit(found, delay_max);
+        }
+        if delay_max.is_zero() {
+            return Ok(());
+        }
+        let present = found.into_iter().flat_map(|found| &found.topics).map(String::as_str);
+        for name in BTreeSet::from_iter(self.topics.iter().map(TopicName::as_str).chain(present)) {
+            let config = match declared.iter().find(|topic| topic.name.as_str() == name) {
+                Some(topic) => topic.config_after(&client.admin()).await,
+                None => client.admin().describe_topic(name).await.map(|topic| topic.config),
+            };
+            // A deleted topic has no jobs, and a declared one reports its own errors.
+            if config.is_ok_and(|config| queue_losses::is_retention_short(delay_max, &config)) {
+                let least = 2 * delay_max.as_millis();
+                bail!("topic {name} could delete jobs while they wait; it needs retention.ms = {least} or more");
+            }
+        }
+        Ok(())
     }
 }
 
@@ -162,7 +196,7 @@ impl Change<'_> {
             admin.create_queue(name, &self.added, &settings).await?;
         }
         queue::warn_of_topics(&admin, name, &self.added, settings.dead_letter.as_deref()).await;
-        crate::queue_losses::warn_of_delays(&admin, name).await;
+        queue_losses::warn_of_delays(&admin, name).await;
         Ok(())
     }
 }

@@ -69,7 +69,13 @@ impl Topic {
         })
     }
 
-    pub async fn compare(&self, client: &Client, listed: &[TopicSummary]) -> anyhow::Result<Difference<Change<'_>>> {
+    /// The file sets the longest delay of the `delaying` queues, so they check the retention themselves.
+    pub async fn compare(
+        &self,
+        client: &Client,
+        listed: &[TopicSummary],
+        delaying: &[&str],
+    ) -> anyhow::Result<Difference<Change<'_>>> {
         let admin = client.admin();
         let found = match admin.describe_topic(self.name.as_str()).await {
             Ok(found) => Some(found),
@@ -77,7 +83,7 @@ impl Topic {
             Err(error) => return Err(error).with_context(|| format!("can't describe topic {}", self.name)),
         };
         let compared = match &found {
-            Some(found) => self.alteration(client, found, listed).await,
+            Some(found) => self.alteration(client, found, listed, delaying).await,
             None => self.creation(&admin).await,
         };
         let Err(error) = compared else { return Ok(compared?) };
@@ -86,6 +92,20 @@ impl Topic {
             place = self.place_of_refused(&admin, found.is_some()).await;
         }
         Err(error).with_context(|| format!("{place}: can't apply topic {}", self.name))
+    }
+
+    /// The settings that it will have. For a new topic, it knows only the file's.
+    pub async fn config_after(&self, admin: &Admin) -> Result<Config, Error> {
+        let name = self.name.as_str();
+        let described = match admin.describe_topic(name).await {
+            Err(error) if error.code() == ErrorCode::UnknownTopic => return Ok(self.config.clone()),
+            described => described?,
+        };
+        if self.config.is_empty() {
+            Ok(described.config)
+        } else {
+            admin.alter_topic(name, self.config.clone(), true).await
+        }
     }
 
     /// The cluster's error has no field for the setting, so each is tried by itself.
@@ -130,6 +150,7 @@ impl Topic {
         client: &Client,
         found: &TopicDescription,
         listed: &[TopicSummary],
+        delaying: &[&str],
     ) -> Result<Difference<Change<'_>>, Error> {
         let (name, id) = (self.name.as_str(), TopicId(found.id));
         let admin = client.admin().only_topic(id);
@@ -154,7 +175,7 @@ impl Topic {
         let settings = alter::changes(&before, &after);
         let has_settings = !settings.is_empty();
         details.extend(settings);
-        let deletes = has_settings && warn_of_losses(client, found, &changed(&before, &after), &after).await;
+        let deletes = has_settings && warn_of_losses(client, found, &changed(&before, &after), &after, delaying).await;
 
         let present = found.partitions.len() as u32;
         let partitions = self.partitions.filter(|count| *count != present);
@@ -187,7 +208,13 @@ fn changed(before: &Config, after: &Config) -> Config {
 }
 
 /// Prints the warnings of `dlog topic alter`. Returns whether the change may delete records.
-async fn warn_of_losses(client: &Client, found: &TopicDescription, changed: &Config, after: &Config) -> bool {
+async fn warn_of_losses(
+    client: &Client,
+    found: &TopicDescription,
+    changed: &Config,
+    after: &Config,
+    delaying: &[&str],
+) -> bool {
     let name = &found.name;
     tables::warn_of_conversion(client, found, changed).await;
     tables::warn_of_retention(name, changed, after);
@@ -199,7 +226,7 @@ async fn warn_of_losses(client: &Client, found: &TopicDescription, changed: &Con
     if dlog_jobs::compacts(changed) {
         queues.of_compaction(name).into_iter().for_each(out::note);
     }
-    queues.of_delays(name, after).into_iter().for_each(out::note);
+    queues.of_delays(name, after, delaying).into_iter().for_each(out::note);
     let Some(deletion) = deletion else { return false };
     out::note(deletion.warning(name));
     queues.of_retention(name).into_iter().for_each(out::note);

@@ -37,13 +37,16 @@ impl DelayArgs {
 async fn warn_of_queues(admin: &Admin, topic: &str, delay: Duration) -> Result<(), dlog_client::Error> {
     for group in admin.list_groups_of(topic).await?.into_iter().filter(|group| group.kind == KIND) {
         let mut own = admin.queue_definition(&group.group).await?.settings;
-        own.retain(|name, _| name == settings::DELAY_MAX);
-        let Ok(Settings { delay_max, .. }) = Settings::parse(&own) else { continue };
-        if delay > delay_max {
-            let fate =
-                if delay_max.is_zero() { "ignores the delay" } else { "allows less, so these jobs will be dead" };
-            let alter = command("dlog queue alter", &[&group.group], "--delay-max DURATION");
-            out::note(format!("warning: queue {} {fate}; `{alter}` changes that", escape(&group.group)));
+        own.retain(|name, _| settings::SCHEDULING.contains(&name.as_str()));
+        let Ok(Settings { delay_max, is_ordered, .. }) = Settings::parse(&own) else { continue };
+        let (name, alter) =
+            (escape(&group.group), command("dlog queue alter", &[&group.group], "--delay-max DURATION"));
+        if is_ordered {
+            out::note(format!("warning: queue {name} is ordered, and ignores the delay"));
+        } else if delay_max.is_zero() {
+            out::note(format!("warning: queue {name} ignores the delay; `{alter}` changes that"));
+        } else if delay > delay_max {
+            out::note(format!("warning: queue {name} allows less, so these jobs may die; `{alter}` changes that"));
         }
     }
     Ok(())

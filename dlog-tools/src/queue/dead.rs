@@ -51,7 +51,7 @@ pub struct DeadArgs {
     #[arg(value_name = "QUEUE", value_parser = super::name)]
     queue: String,
     /// All of its dead jobs
-    #[arg(long, required_unless_present = "jobs")]
+    #[arg(long, required_unless_present_any = ["jobs", "reason"])]
     dead: bool,
     /// Only this job, or the job of this letter; can be repeated
     #[arg(long = "job", value_name = "TOPIC:PARTITION:OFFSET", value_parser = dlog_jobs::place)]
@@ -81,7 +81,10 @@ pub async fn list(args: JobsArgs) -> anyhow::Result<Exit> {
         State::Dying => JobState::Dying,
     };
     let mut known = Known::find(&client.admin(), queue, state, u64::MAX).await.with_context(cannot)?;
-    let left_out = args.reason.as_deref().and_then(|reason| known.keep_reason(reason));
+    let mut left_out = args.reason.as_deref().and_then(|reason| known.keep_reason(reason));
+    if args.state == State::Delayed {
+        left_out = known.add_unexamined(&client, None).await.with_context(cannot)?;
+    }
     let (hidden, mut jobs, mut rows) = (known.hidden, Jobs::open(&client, known).await, Vec::new());
     while let Some(page) = Some(jobs.page(JOBS_AT_ONCE, None).await.with_context(cannot)?).filter(|it| !it.is_empty()) {
         if args.output.is_json() {

@@ -70,7 +70,8 @@ impl Lines {
 
     fn finish(&mut self) -> Option<String> {
         self.end_line();
-        let text = String::from_utf8_lossy(self.last.trim_ascii_end());
+        // No argument can hold a NUL, and a reason is given to `--reason` again.
+        let text = String::from_utf8_lossy(self.last.trim_ascii_end()).replace(['\0', '\t'], " ");
         (!text.is_empty()).then(|| text[..text.floor_char_boundary(REASON_BYTES_MAX)].to_owned())
     }
 }

@@ -77,6 +77,9 @@ async fn add_partitions(client: &Client, name: &str, partitions: u32, dry_run: b
     let added = similar::explain(&client.admin(), name, added).await;
     let added = added.with_context(|| format!("can't give topic {name} {partitions} partitions"))?;
     let before = added.before;
+    if before != partitions {
+        queue_losses::Queues::find(client).await.of_added_partitions(name).into_iter().for_each(out::note);
+    }
     if before == partitions {
         out::note(format!("topic {name} has {partitions} partitions already"));
     } else if dry_run {
@@ -105,7 +108,7 @@ async fn alter_one(
     if queue_losses::changes_retention(&config)
         && let Ok(after) = admin.alter_topic(name, config.clone(), true).await
     {
-        queue_losses::Queues::find(client).await.of_delays(name, &after).into_iter().for_each(out::note);
+        queue_losses::Queues::find(client).await.of_delays(name, &after, &[]).into_iter().for_each(out::note);
     }
     if let Some(deletion) = DeletionJson::of(&admin, name, &config).await {
         // A change that the cluster refuses deletes nothing.

@@ -156,6 +156,18 @@ fn waiting_for_its_time_costs_a_job_no_delivery() {
 }
 
 #[test]
+fn a_new_job_is_discarded_only_on_request_and_takes_no_other_along() {
+    let mut world = World::with_queue(&[]);
+    world.exchange(take(1, 1, 0..9));
+    for (topic, count) in [("other", 0), ("t", 2), ("t", 0)] {
+        let (spans, new_in) = (vec![span(5..6), span(0..1), span(3..4)], [(PARTITION.0, topic.to_owned())].into());
+        assert_eq!(world.tell(Asked::DiscardDelayed { queue: "q".into(), spans, new_in }), Ok(Told::Changed(count)));
+    }
+    world.fail_over();
+    assert_eq!(locks(&world.exchange(take(2, 9, 0..9))), [(1..3, 1), (4..5, 1), (6..9, 1)]);
+}
+
+#[test]
 fn deleted_jobs_are_lost_unless_they_are_locked_or_were_no_jobs() {
     let mut world = World::with_queue(&[]);
     world.exchange(take(1, 4, 0..20));

@@ -127,7 +127,7 @@ impl Ledger {
         let dead = dead.map(move |offsets| Listed { span: span(offsets), deliveries: None, left: None });
         let runs = self.runs.within(range_if(wanted != JobState::Dead)).filter(move |(_, jobs)| match jobs.state {
             State::Locked(_) => wanted == JobState::Locked,
-            State::Waiting(_) => wanted == JobState::Delayed && jobs.due > now,
+            State::Waiting(_) => wanted == if jobs.due > now { JobState::Delayed } else { JobState::Ready },
             State::Dying(_) => wanted == JobState::Dying,
         });
         dead.chain(runs.map(move |(offsets, jobs)| Listed {

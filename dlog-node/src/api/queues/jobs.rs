@@ -1,12 +1,13 @@
 //! Lists jobs, and changes dead and delayed ones. Any node forwards these calls to the coordinator's.
 
 use super::QueueApi;
+use super::dead_letters::no_leader;
 use crate::api::groups::finding::catalogue_for;
 use crate::api::groups::{forwarded, unexpected};
 use crate::api::lookup;
 use crate::auth::{Caller, Operation};
 use crate::base::errors::invalid_argument;
-use crate::cluster::audit;
+use crate::cluster::{audit, unread};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::text::quote;
 use dlog_core::{Offset, TopicId};
@@ -15,7 +16,7 @@ use dlog_groups::queue::{Answer, DeadChange, JobState, Listed, PAGE_RANGES_MAX, 
 use dlog_protocol::v1::{self, DeadJobsChange, JobRange};
 use dlog_protocol::{TopicRef, message};
 use dlog_replication::level::LEVEL_OF_DEAD_JOBS;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 impl QueueApi {
     /// A page of the jobs in a state, without those of topics that the caller may not see.
@@ -29,26 +30,43 @@ impl QueueApi {
     ) -> Result<v1::ListJobsResponse, ErrorDetail> {
         self.groups.check(caller, Operation::Describe, &request.queue, [])?;
         self.check_lists_jobs(&request.queue).await?;
-        let mut page = match self.groups.other_node(&request.queue).await? {
+        let page = match self.groups.other_node(&request.queue).await? {
             Some(node) => {
                 let peers = &self.context().peers;
                 forwarded(peers.jobs(node)?.list_jobs(peers.request(request)).await)?
             }
-            None => self.list_here(request).await?,
+            None => self.list_here(state_of(&request)?, request).await?,
         };
-        let hidden = page.jobs.extract_if(.., |jobs| !caller.sees_topic(&jobs.topic));
-        page.hidden += hidden.map(|jobs| jobs.end - jobs.first).sum::<u64>();
-        Ok(page)
+        Ok(visible(caller, page))
     }
 
-    async fn list_here(&self, request: v1::ListJobsRequest) -> Result<v1::ListJobsResponse, ErrorDetail> {
-        let state = match request.state() {
-            v1::JobState::Unspecified => return Err(invalid_argument("the jobs' state is missing or unknown")),
-            v1::JobState::Locked => JobState::Locked,
-            v1::JobState::Delayed => JobState::Delayed,
-            v1::JobState::Dying => JobState::Dying,
-            v1::JobState::Dead => JobState::Dead,
+    /// The same for the jobs that have come back, and are ready.
+    ///
+    /// # Errors
+    /// As [`QueueApi::list_jobs`].
+    pub async fn list_ready(
+        &self,
+        caller: &Caller,
+        request: v1::ListJobsRequest,
+    ) -> Result<v1::ListJobsResponse, ErrorDetail> {
+        self.groups.check(caller, Operation::Describe, &request.queue, [])?;
+        self.check_schedules("listing ready jobs").await?;
+        self.check_may_exist(&request.queue).await?;
+        let page = match self.groups.other_node(&request.queue).await? {
+            Some(node) => {
+                let peers = &self.context().peers;
+                forwarded(peers.delayed_jobs(node)?.list_ready(peers.request(request)).await)?
+            }
+            None => self.list_here(JobState::Ready, request).await?,
         };
+        Ok(visible(caller, page))
+    }
+
+    async fn list_here(
+        &self,
+        state: JobState,
+        request: v1::ListJobsRequest,
+    ) -> Result<v1::ListJobsResponse, ErrorDetail> {
         let from = span(&request.from.unwrap_or_default());
         let catalogue = catalogue_for(self.context(), self.groups.metadata(), &request.queue, |_| false).await?;
         let asked = Request::Jobs { queue: request.queue, state, from: (from.partition(), from.first) };
@@ -115,14 +133,38 @@ impl QueueApi {
                 let peers = &self.context().peers;
                 return forwarded(peers.delayed_jobs(node)?.discard(peers.request(request)).await);
             }
-            let spans = request.jobs.iter().map(span).collect();
-            match self.ask(Request::DiscardDelayed { queue: request.queue, spans }).await? {
+            let spans = Vec::from_iter(request.jobs.iter().map(span));
+            let new_in = if request.includes_new { self.check_written(&spans).await? } else { BTreeMap::new() };
+            match self.ask(Request::DiscardDelayed { queue: request.queue, spans, new_in }).await? {
                 Answer::Changed(count) => Ok(message!(DiscardDelayedResponse { discarded: count })),
                 _ => Err(unexpected()),
             }
         };
         let what = self.groups.passes_on().then_some(what);
         audit::record(self.context(), caller, what, carry_out, |answer| answer.discarded > 0).await
+    }
+
+    /// Checks that offsets exist, since a queue that passes others would skip the jobs that get them
+    /// later. Returns their topics.
+    async fn check_written(&self, spans: &[Span]) -> Result<BTreeMap<TopicId, String>, ErrorDetail> {
+        let catalogue = self.context().catalogue();
+        let (mut topics, mut ends) = (BTreeMap::new(), BTreeMap::new());
+        for span in spans {
+            let (id, index) = span.partition();
+            let topic = lookup::topic(&catalogue, &TopicRef::Id(id))?;
+            let (_, _, end) = ends.entry(lookup::partition(&catalogue, topic, index)?.log).or_insert((topic, index, 0));
+            *end = span.end.max(*end);
+            topics.entry(id).or_insert_with(|| topic.name.to_string());
+        }
+        let found =
+            unread::find(self.context(), ends.iter().map(|(log, (.., end))| (*log, Offset(*end))).collect()).await;
+        for (log, (topic, index, end)) in ends {
+            let known = found.get(&(log, Offset(end))).ok_or_else(|| no_leader(topic, index))?;
+            if known.high_watermark < end {
+                return Err(invalid_argument(format!("{}/{index} ends before offset {end}", topic.name)));
+            }
+        }
+        Ok(topics)
     }
 
     /// Checks the jobs that a caller wants to change, and returns their number.
@@ -147,6 +189,22 @@ impl QueueApi {
         }
         self.check_may_exist(queue).await
     }
+}
+
+fn state_of(request: &v1::ListJobsRequest) -> Result<JobState, ErrorDetail> {
+    match request.state() {
+        v1::JobState::Unspecified => Err(invalid_argument("the jobs' state is missing or unknown")),
+        v1::JobState::Locked => Ok(JobState::Locked),
+        v1::JobState::Delayed => Ok(JobState::Delayed),
+        v1::JobState::Dying => Ok(JobState::Dying),
+        v1::JobState::Dead => Ok(JobState::Dead),
+    }
+}
+
+fn visible(caller: &Caller, mut page: v1::ListJobsResponse) -> v1::ListJobsResponse {
+    let hidden = page.jobs.extract_if(.., |jobs| !caller.sees_topic(&jobs.topic));
+    page.hidden += hidden.map(|jobs| jobs.end - jobs.first).sum::<u64>();
+    page
 }
 
 pub(super) fn span(jobs: &JobRange) -> Span {

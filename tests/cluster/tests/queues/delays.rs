@@ -1,7 +1,9 @@
 //! A job that its producer has delayed is never early, and waiting costs it no delivery.
 
-use super::{await_counts, coordinator, describe, dlog, numbers, ok, produce, take, with_queue};
+use super::{await_counts, client, coordinator, describe, dlog, numbers, ok, produce, take, with_queue};
 use crate::clocks;
+use dlog_client::ErrorCode;
+use dlog_client::v1::JobRange;
 use dlog_cluster_tests::http::{Http, JSON};
 use dlog_cluster_tests::{Cluster, NodeOptions, Turn, skip, wait};
 use serde_json::Value;
@@ -134,5 +136,57 @@ fn that_retention_would_cut_short_are_refused_or_warned_of() {
     }
     ok(&cluster, "topic alter t --config retention.ms=3600000");
     assert!(cluster.wait_reason("queue_retention_short")["detail"].to_string().contains("topic t has retention.ms"));
+    cluster.finish();
+}
+
+#[test]
+fn are_listed_and_discarded_before_any_worker_has_asked() {
+    let turn = Turn::take("queue-delay-unexamined");
+    let cluster = with_queue(&turn, 0, "--delay-max 1h --lock 1h");
+    for (number, flags) in (0..).zip(["--delay 1h", "", "--delay 1h", "", "--delay 1h", "--delay 1h", ""]) {
+        produce(&cluster, format!("t {flags}").trim(), number..number + 1);
+    }
+    let delayed = || {
+        let jobs = ok(&cluster, "queue jobs q --state delayed -o json").json_lines();
+        Vec::from_iter(jobs.iter().map(|job| job["offset"].as_u64().expect("an offset")))
+    };
+    assert_eq!(delayed(), [0, 2, 4, 5]);
+    let some = dlog(&cluster, "queue discard q --delayed --job t:0:4 --job t:0:3 --job t:0:99 --yes");
+    some.expect_code(1).expect_says(&["discarded 1 delayed", "2 of these jobs are not delayed"]);
+    assert_eq!(delayed(), [0, 2, 5], "the jobs before a discarded one are found too");
+    assert_eq!(take_due(&cluster, 1), [1]);
+    let mut http = Http::to(&cluster.nodes[0]);
+    assert_eq!(http.ask("GET /v1/queues/q/jobs?state=delayed", "", "").json(200)["jobs"][2]["offset"], 5);
+    assert_eq!(http.ask("POST /v1/queues/q/discard?state=delayed&all", "", "").json(200)["discarded"], 3);
+    assert_eq!(take_due(&cluster, 2), [3, 6]);
+    await_counts(&cluster, &[("locked", 3)]);
+
+    let beyond =
+        JobRange { topic_id: cluster.describe("t")["id"].as_u64().expect("an id"), end: 99, ..JobRange::default() };
+    let discard = async { client(&cluster).admin().discard_jobs("q", &[beyond], true).await };
+    let refused = tokio::runtime::Runtime::new().expect("a runtime").block_on(discard).expect_err("it ends at 7");
+    assert_eq!(refused.code(), ErrorCode::InvalidArgument);
+    produce(&cluster, "t --delay 1h", 7..8);
+    ok(&cluster, "queue alter q --delay-max 0s --ordered").expect_says(&["may come before their time"]);
+    ok(&cluster, "topic alter t --partitions 2 --dry-run").expect_says(&["in queue q their new jobs can overtake"]);
+    cluster.finish();
+}
+
+#[test]
+fn of_a_file_are_checked_before_anything_is_applied() {
+    let turn = Turn::take("queue-delay-apply");
+    let cluster = Cluster::start(&turn, 1);
+    let apply = |retention: &str, settings: &str| {
+        let text = format!("[topics.t]\nconfig.retention.ms = '{retention}'\n[queues.q]\ntopics = ['t']\n{settings}");
+        let file = turn.dir().join("dlog.toml");
+        std::fs::write(&file, text).expect("a small file");
+        dlog(&cluster, &format!("apply {} --yes", file.display()))
+    };
+    apply("1h", "delay_max = '1h'").expect_says(&["retention.ms = 7200000"]);
+    assert!(cluster.try_describe("t").is_err());
+    apply("2h", "delay_max = '1h'").expect_code(0);
+    apply("3h", "ordered = true").expect_says(&["an ordered queue can't delay jobs"]);
+    assert_eq!(cluster.describe("t")["config"]["retention.ms"], "7200000");
+    assert!(!apply("20m", "delay_max = '10m'").expect_code(0).stderr.contains("delayed jobs"));
     cluster.finish();
 }

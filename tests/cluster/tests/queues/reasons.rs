@@ -38,7 +38,7 @@ fn of_releases_reach_the_list_and_choose_what_is_retried() {
     );
     assert_eq!(offsets(&dead(&cluster, "--reason timeout")), [1]);
 
-    ok(&cluster, "queue retry q --dead --reason down").expect_says(&["retried 2 dead jobs"]);
+    ok(&cluster, "queue retry q --reason down").expect_says(&["retried 2 dead jobs"]);
     assert_eq!(numbers(&take(&cluster, "-n 9")), [0, 2]);
     assert_eq!(http.ask("POST /v1/queues/q/discard?all&reason=down", "", "").json(200)["discarded"], 0);
     assert_eq!(offsets(&dead(&cluster, "")), [1]);

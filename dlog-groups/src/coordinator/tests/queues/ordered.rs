@@ -33,7 +33,10 @@ fn a_dying_a_dead_and_a_discarded_job_free_it() {
     world.exchange(settle(1, 0..1, Verdict::Reject));
     assert_eq!((world.progress().dying, next(&mut world)), (1, vec![(1..2, 1)]));
     world.exchange(settle(1, 1..2, Verdict::Release));
-    assert_eq!(world.tell(Asked::DiscardDelayed { queue: "q".into(), spans: vec![span(0..9)] }), Ok(Told::Changed(1)));
+    assert_eq!(
+        world.tell(Asked::DiscardDelayed { queue: "q".into(), spans: vec![span(0..9)], new_in: [].into() }),
+        Ok(Told::Changed(1))
+    );
     assert_eq!(next(&mut world), [(2..3, 1)]);
 }
 
