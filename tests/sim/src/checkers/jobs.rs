@@ -14,8 +14,8 @@ pub struct Jobs {
     seen: BTreeMap<Job, History>,
     /// By partition, the start that the coordinator has last reported.
     starts: BTreeMap<u32, u64>,
-    /// By offset, the times that producers have set.
-    pub due: BTreeMap<u64, u64>,
+    /// The times that producers have set.
+    pub due: BTreeMap<Job, Option<u64>>,
     /// Whether the queue is ordered.
     pub is_ordered: bool,
 }
@@ -70,8 +70,8 @@ impl Jobs {
     /// # Errors
     /// If its time has not come.
     pub fn delivered(&self, job: Job, now: u64) -> Result<(), String> {
-        match self.due.get(&job.1) {
-            Some(due) if now < *due => Err(format!("the job {job:?} is delivered {} ns early", due - now)),
+        match self.due.get(&job) {
+            Some(Some(due)) if now < *due => Err(format!("the job {job:?} is delivered {} ns early", due - now)),
             _ => Ok(()),
         }
     }

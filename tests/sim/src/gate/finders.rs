@@ -6,7 +6,9 @@ use crate::report::{Failure, Kind};
 const FINDERS: &[(&str, &str)] = &[
     ("scenario ", "its checks"),
     ("the rescue ", "recovery: the rescue"),
+    ("letter ", "dead letters"),
     ("the job ", "jobs"),
+    ("the jobs ", "jobs"),
     ("Operation {", "linearizability"),
     ("an index had", "key index"),
     ("compaction ", "compaction"),

@@ -94,22 +94,18 @@ impl World {
     }
 
     fn produce_job(&mut self) {
-        // An ordered queue finishes fewer jobs in the same time.
-        let turns_per_job = if self.jobs.checker.is_ordered { 40 } else { 4 };
-        if self.phase != Phase::Safety || self.client_random.u8(..turns_per_job) > 0 {
-            return;
-        }
-        if self.jobs.has_delays && self.client_random.bool() {
-            // The longest ones are beyond the queue's limit.
-            let due_ms = self.schedule.now() / MILLISECOND + self.client_random.u64(..3_500);
-            self.jobs.checker.due.insert(self.jobs.end, due_ms * MILLISECOND);
-        }
-        self.jobs.end += 1;
+        // An ordered or delayed job takes more steps, and the backlog must be finished in the same time.
+        let turns_per_job = match (self.jobs.checker.is_ordered, self.jobs.has_delays) {
+            (true, _) => 40,
+            (_, true) => 16,
+            _ => 4,
+        };
+        self.jobs.end += u64::from(self.phase == Phase::Safety && self.client_random.u8(..turns_per_job) == 0);
     }
 
-    /// While faults come, the leader's clock may be far ahead, and no majority then confirms it.
+    /// The leader's clock may be far ahead, and no majority then confirms it.
     fn examiner(&mut self, answer: &Exchanged) -> Examiner {
-        let is_wrong = self.phase == Phase::Safety && self.random.u8(..10) == 0;
+        let is_wrong = self.random.u8(..10) == 0;
         let now_ms = self.schedule.now() / MILLISECOND + if is_wrong { 3_600_000 } else { 0 };
         let delay_max = Duration::from_millis(answer.delay_max_ms.into());
         Examiner { delay_max, now: TimestampMs(now_ms as i64), is_clock_confirmed: !is_wrong }
@@ -205,7 +201,7 @@ impl World {
 
     fn exchanged(&mut self, worker: usize, asked: u64, answer: &Exchanged) -> Result<(), String> {
         let (now, examiner) = (self.schedule.now(), self.examiner(answer));
-        let Workers { workers, checker, .. } = &mut self.jobs;
+        let Workers { workers, checker, has_delays, .. } = &mut self.jobs;
         let Worker { held, withheld, exchange, .. } = &mut workers[worker];
         let exchange = exchange.take().expect("an exchange was awaited");
         for (number, settlement) in (0..).zip(&exchange.settlements) {
@@ -223,8 +219,12 @@ impl World {
         }
         for job in answer.locks.iter().flat_map(|lock| jobs_of(lock.span)) {
             checker.locked(job, exchange.holder, asked, LOCK_NS, now)?;
-            let timed = |due: &u64| Record::default().with_deliver_at(TimestampMs((due / MILLISECOND) as i64));
-            let record = checker.due.get(&job.1).map(timed).unwrap_or_default();
+            // The time is drawn at the first read, so that no backlog lets it pass. Some exceed the limit.
+            let random = &mut self.client_random;
+            let draw =
+                || (*has_delays && random.bool()).then(|| (now / MILLISECOND + random.u64(..3_300)) * MILLISECOND);
+            let timed = |due: u64| Record::default().with_deliver_at(TimestampMs((due / MILLISECOND) as i64));
+            let record = checker.due.entry(job).or_insert_with(draw).map(timed).unwrap_or_default();
             if let Some(settlement) = examiner.withhold(span(job, 1), exchange.holder, &record.headers) {
                 self.counts.jobs_withheld += 1;
                 withheld.push(settlement);
