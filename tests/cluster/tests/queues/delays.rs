@@ -79,7 +79,7 @@ fn outlast_a_failover_a_seek_a_restore_and_a_mirror() {
     assert_waits(&cluster);
 
     let folder = turn.dir().join("backup").display().to_string();
-    ok(&cluster, &format!("cluster backup {folder}"));
+    ok(&cluster, &format!("cluster backup {folder} --timeout 60s"));
     let source = format!("--source {}", cluster.servers());
     let copies = [
         vec![format!("cluster restore {folder}")],
@@ -87,7 +87,13 @@ fn outlast_a_failover_a_seek_a_restore_and_a_mirror() {
     ];
     for (number, lines) in copies.iter().enumerate() {
         let target = Cluster::start_in(&turn.dir().join(format!("target-{number}")), 1, &[]);
-        lines.iter().for_each(|line| drop(ok(&target, line)));
+        for line in lines {
+            // A promotion is refused while a coordinator of the source has no leader, and changes nothing then.
+            wait::until_ok(line, wait::LONG, || {
+                let ran = dlog(&target, line);
+                if ran.code == Some(0) { Ok(()) } else { Err(ran.stderr) }
+            });
+        }
         assert_waits(&target);
         target.finish();
     }

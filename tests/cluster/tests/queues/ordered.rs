@@ -21,7 +21,7 @@ fn a_retry_holds_back_only_its_partition_over_a_failover_and_a_restore() {
     settle(&cluster, "accept", &next(&cluster), &[0]);
     settle(&cluster, "release --delay 1h", &next(&cluster), &[1]);
     let folder = turn.dir().join("backup").display().to_string();
-    ok(&cluster, &format!("cluster backup {folder}"));
+    ok(&cluster, &format!("cluster backup {folder} --timeout 60s"));
 
     let killed = coordinator(&cluster);
     cluster.nodes[killed].kill();
