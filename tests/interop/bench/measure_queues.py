@@ -1,4 +1,4 @@
-"""Measures queues beside Kafka 4.4 and NATS JetStream, and delayed and dead jobs: `make bench SUITE=queues`.
+"""Measures queues beside Kafka 4.4 and NATS, and ordered, delayed and dead jobs: `make bench SUITE=queues`.
 
 The comparison needs `go` and `nats-server` on the PATH, and Java and Maven.
 """
@@ -12,6 +12,7 @@ import re
 import statistics
 import subprocess
 import time
+from collections.abc import Sequence
 from pathlib import Path
 
 import real_kafka
@@ -23,6 +24,11 @@ LOADS = {
     "Write to confirmed accept, p50, ms": "single 1 0 1 1",
     "64 workers, 1 partition, 1 job a take, jobs/s": "narrow 1 100000 64 1",
     "8 workers, 6 partitions, 500 jobs a take, jobs/s": "wide 6 400000 8 500",
+}
+ORDERED_LOADS = {
+    "1 partition, 1 worker": "one 1 40000 1 1",
+    "16 partitions, 16 workers, 1 job a take": "some 16 80000 16 1",
+    "256 partitions, 16 workers, 16 jobs a take": "many 256 400000 16 16",
 }
 FAST_JAVA = {**os.environ, "_JAVA_OPTIONS": "-XX:TieredStopAtLevel=4 -Xmx1g"}
 
@@ -44,29 +50,63 @@ def start_kafka(stack, folder):
     return ",".join(f"127.0.0.1:{port}" for port in ports)
 
 
-def compare(stack, arguments):
+def start_dlog(stack: contextlib.ExitStack) -> tuple[Nodes, Path]:
+    """Returns three nodes, and the program of the loads."""
     nodes = Nodes(3)
     stack.callback(nodes.stop)
     program = nodes.folder / "queues"
     subprocess.run(["go", "build", "-o", program, "./queues"], cwd=Path(__file__).parents[1] / "tables", check=True)
+    return nodes, program
+
+
+def run_load(process: subprocess.Popen[bytes], line: str, seconds: int) -> float:
+    assert process.stdin
+    assert process.stdout
+    process.stdin.write(f"{line} {seconds}\n".encode())
+    process.stdin.flush()
+    return float(process.stdout.readline())
+
+
+def shown(figures: Sequence[float]) -> str:
+    digits = 2 if max(figures) < 100 else 0
+    return f"{statistics.median(figures):,.{digits}f} ({min(figures):,.{digits}f} to {max(figures):,.{digits}f})"
+
+
+def compare(stack, arguments):
+    nodes, program = start_dlog(stack)
     clusters = [("kafka", nodes.servers), ("kafka", start_kafka(stack, nodes.folder))]
     clusters.append(("nats", ",".join(start_nats(stack, nodes.folder))))
     loads = [start(stack, program, *cluster, stdin=subprocess.PIPE, stdout=subprocess.PIPE) for cluster in clusters]
 
-    def run(process, line):
-        process.stdin.write(f"{line} {arguments.seconds}\n".encode())
-        process.stdin.flush()
-        return float(process.stdout.readline())
-
-    def shown(figures):
-        digits = 2 if max(figures) < 100 else 0
-        return f"{statistics.median(figures):,.{digits}f} ({min(figures):,.{digits}f} to {max(figures):,.{digits}f})"
-
     print("| Load | dlog | Kafka | NATS |\n|---|---|---|---|")
     for name, line in LOADS.items():
         # The first round writes the jobs, and warms up.
-        rounds = [[run(process, line) for process in loads] for _ in range(1 + arguments.rounds)][1:]
+        rounds = [[run_load(one, line, arguments.seconds) for one in loads] for _ in range(1 + arguments.rounds)][1:]
         print(f"| {name} | {' | '.join(map(shown, zip(*rounds, strict=True)))} |", flush=True)
+
+
+def ordered(stack: contextlib.ExitStack, arguments: argparse.Namespace) -> None:
+    nodes, program = start_dlog(stack)
+    load = start(stack, program, "kafka", nodes.servers, "ordered", stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+    print("| Ordered queue | Jobs/s |\n|---|---|")
+    for name, line in ORDERED_LOADS.items():
+        rates = [run_load(load, line, arguments.seconds) for _ in range(1 + arguments.rounds)][1:]
+        print(f"| {name} | {shown(rates)} |", flush=True)
+
+
+def precision(stack: contextlib.ExitStack, _arguments: argparse.Namespace) -> None:
+    """Each system runs alone, because its waiting jobs keep it busy."""
+    nodes, program = start_dlog(stack)
+    print("| Milliseconds | Undelayed, p50 | Beside 100,000 waiting | Lateness, least | p50 | p99 |")
+    print("|---|---|---|---|---|---|")
+
+    def measure(name: str, protocol: str, servers: str) -> None:
+        figures = subprocess.check_output([program, protocol, servers, "delaying"]).split()
+        print(f"| {name} | {' | '.join(f'{float(one):.1f}' for one in figures)} |", flush=True)
+
+    with contextlib.ExitStack() as inner:
+        measure("NATS", "nats", ",".join(start_nats(inner, nodes.folder)))
+    measure("dlog", "kafka", nodes.servers)
 
 
 def scattered(stack, size, state, verb):
@@ -133,7 +173,7 @@ def dead(stack, _arguments):
 
 
 def main():
-    parts = {"compare": compare, "delayed": delayed, "dead": dead}
+    parts = {"compare": compare, "ordered": ordered, "precision": precision, "delayed": delayed, "dead": dead}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--only", choices=parts)
     parser.add_argument("--seconds", type=int, default=5, help="the length of one measurement")

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -40,14 +41,28 @@ func (k kafka) write(topic string, jobs int) {
 	check(k.client.Flush(ctx))
 }
 
-func (k kafka) createQueue(queue, _ string) {
+func (k kafka) writeTimed(topic string, jobs []timedJob) {
+	for _, job := range jobs {
+		record := &kgo.Record{Topic: topic, Value: job.value()}
+		if job.isDelayed {
+			record.Headers = []kgo.RecordHeader{{Key: "dlog.deliver.at", Value: strconv.AppendInt(nil, job.due.UnixMilli(), 10)}}
+		}
+		k.client.Produce(ctx, record, func(_ *kgo.Record, err error) { check(err) })
+	}
+	check(k.client.Flush(ctx))
+}
+
+func (k kafka) createQueue(queue, _, kind string) {
+	type setting = kmsg.IncrementalAlterConfigsRequestResourceConfig
+	settings := map[string][]setting{
+		ordered:  {{Name: "share.ordered.delivery.enable", Value: kmsg.StringPtr("true")}},
+		delaying: {{Name: "share.delivery.delay.max.ms", Value: kmsg.StringPtr("3600000")}},
+	}[kind]
 	request := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	request.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
 		ResourceType: kmsg.ConfigResourceTypeGroupConfig,
 		ResourceName: queue,
-		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
-			{Name: "share.auto.offset.reset", Value: kmsg.StringPtr("earliest")},
-		},
+		Configs:      append(settings, setting{Name: "share.auto.offset.reset", Value: kmsg.StringPtr("earliest")}),
 	}}
 	eventually(func() error {
 		return kerr.ErrorForCode(must(request.RequestWith(ctx, k.client)).Resources[0].ErrorCode)
@@ -67,9 +82,10 @@ func (k kafka) worker(queue, topic string, take int) worker {
 	return shareConsumer{must(kgo.NewClient(options...))}
 }
 
-func (c shareConsumer) work(until context.Context) int {
+func (c shareConsumer) work(until context.Context, got func([]byte)) int {
 	jobs := c.client.PollFetches(until).Records()
 	for _, job := range jobs {
+		got(job.Value)
 		job.Ack(kgo.AckAccept)
 	}
 	check(c.client.FlushAcks(ctx))

@@ -1,10 +1,11 @@
 // The loads of `make bench SUITE=queues`, through franz-go or the client of NATS.
 //
-//	queues kafka|nats SERVERS
+//	queues kafka|nats SERVERS [ordered|delaying]
 //
 // It answers each line "TOPIC PARTITIONS JOBS WORKERS TAKE SECONDS" with a number. A new topic gets
 // so many jobs first, and each line has a new queue. With jobs, the number is the rate of confirmed
 // accepts. Without, it is the median time in milliseconds from a write to its confirmed accept.
+// With `delaying`, it reads no lines, and prints the figures of delays.go.
 package main
 
 import (
@@ -20,17 +21,24 @@ import (
 	"time"
 )
 
+// What a queue does beyond the usual.
+const (
+	ordered  = "ordered"
+	delaying = "delaying"
+)
+
 type system interface {
 	createTopic(topic string, partitions int)
 	// Writes so many jobs, and waits until they are stored.
 	write(topic string, jobs int)
-	createQueue(queue, topic string)
+	writeTimed(topic string, jobs []timedJob)
+	createQueue(queue, topic, kind string)
 	worker(queue, topic string, take int) worker
 }
 
 type worker interface {
-	// Takes jobs, accepts them, and returns their number once that is confirmed.
-	work(until context.Context) int
+	// Takes jobs, accepts them, and returns their number once that is confirmed. `got` sees each value.
+	work(until context.Context, got func([]byte)) int
 	close()
 }
 
@@ -38,6 +46,8 @@ var (
 	ctx   = context.Background()
 	value = make([]byte, 1024)
 )
+
+func ignore([]byte) {}
 
 func check(err error) {
 	if err != nil {
@@ -66,7 +76,7 @@ func latency(one system, topic string, only worker, length time.Duration) float6
 		began := time.Now()
 		var written sync.WaitGroup
 		written.Go(func() { one.write(topic, 1) })
-		for only.work(ctx) == 0 {
+		for only.work(ctx, ignore) == 0 {
 		}
 		times = append(times, time.Since(began))
 		written.Wait()
@@ -86,7 +96,7 @@ func rate(workers []worker, jobs int, length time.Duration) float64 {
 	for _, one := range workers {
 		joined.Go(func() {
 			for count := 0; count == 0; before.Add(int64(count)) {
-				count = one.work(ctx)
+				count = one.work(ctx, ignore)
 			}
 		})
 	}
@@ -97,7 +107,7 @@ func rate(workers []worker, jobs int, length time.Duration) float64 {
 	for _, one := range workers {
 		ended.Go(func() {
 			for until.Err() == nil {
-				if before.Load()+done.Add(int64(one.work(until))) > int64(jobs)*2/3 {
+				if before.Load()+done.Add(int64(one.work(until, ignore))) > int64(jobs)*2/3 {
 					end()
 				}
 			}
@@ -112,6 +122,11 @@ func rate(workers []worker, jobs int, length time.Duration) float64 {
 func main() {
 	must(rand.Read(value))
 	one := map[string]func([]string) system{"kafka": openKafka, "nats": openNats}[os.Args[1]](strings.Split(os.Args[2], ","))
+	kind := strings.Join(os.Args[3:], "")
+	if kind == delaying {
+		precision(one, 100_000, 30*time.Second)
+		return
+	}
 	made := map[string]bool{}
 	for number := 0; ; number++ {
 		var topic string
@@ -128,7 +143,7 @@ func main() {
 			one.createTopic(topic, partitions)
 			one.write(topic, jobs)
 		}
-		one.createQueue(queue, topic)
+		one.createQueue(queue, topic, kind)
 		workers := make([]worker, count)
 		for at := range workers {
 			workers[at] = one.worker(queue, topic, take)

@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
+	"slices"
 	"strconv"
 	"time"
 
@@ -36,7 +38,11 @@ func openNats(servers []string) system { return jetStream{servers, connect(serve
 
 func (j jetStream) createTopic(topic string, _ int) {
 	eventually(func() error {
-		_, err := j.client.CreateStream(ctx, jetstream.StreamConfig{Name: topic, Replicas: 3})
+		stream := jetstream.StreamConfig{Name: topic, Replicas: 3}
+		if topic == timedTopic {
+			stream.Subjects, stream.AllowMsgSchedules = []string{topic, topic + ".schedule.*"}, true
+		}
+		_, err := j.client.CreateStream(ctx, stream)
 		return err
 	})
 }
@@ -47,19 +53,44 @@ func (j jetStream) write(topic string, jobs int) {
 		for range min(jobs, 1000) {
 			sent = append(sent, must(j.client.PublishAsync(topic, value)))
 		}
-		for _, one := range sent {
-			select {
-			case <-one.Ok():
-			case err := <-one.Err():
-				check(err)
-			}
+		await(sent)
+	}
+}
+
+func await(sent []jetstream.PubAckFuture) {
+	for _, one := range sent {
+		select {
+		case <-one.Ok():
+		case err := <-one.Err():
+			check(err)
 		}
 	}
 }
 
-func (j jetStream) createQueue(queue, topic string) {
+// Each schedule needs a subject of its own. At its time, the server writes a copy to the target.
+func (j jetStream) writeTimed(topic string, jobs []timedJob) {
+	for some := range slices.Chunk(jobs, 1000) {
+		var sent []jetstream.PubAckFuture
+		for _, job := range some {
+			message := &nats.Msg{Subject: topic, Data: job.value()}
+			if job.isDelayed {
+				at := "@at " + job.due.UTC().Format(time.RFC3339Nano)
+				message.Subject = topic + ".schedule." + rand.Text()
+				message.Header = nats.Header{"Nats-Schedule": {at}, "Nats-Schedule-Target": {topic}}
+			}
+			sent = append(sent, must(j.client.PublishMsgAsync(message)))
+		}
+		await(sent)
+	}
+}
+
+func (j jetStream) createQueue(queue, topic, kind string) {
 	// As many locks as six of Kafka's partitions have.
-	must(j.client.CreateConsumer(ctx, topic, jetstream.ConsumerConfig{Durable: queue, MaxAckPending: 12_000}))
+	consumer := jetstream.ConsumerConfig{Durable: queue, MaxAckPending: 12_000}
+	if kind == delaying {
+		consumer.FilterSubject = topic
+	}
+	must(j.client.CreateConsumer(ctx, topic, consumer))
 }
 
 func (j jetStream) worker(queue, topic string, take int) worker {
@@ -70,9 +101,10 @@ func (j jetStream) worker(queue, topic string, take int) worker {
 }
 
 // Acks are handled in order, so the confirmation of a take's last one stands for all.
-func (c pullConsumer) work(context.Context) int {
+func (c pullConsumer) work(_ context.Context, got func([]byte)) int {
 	var jobs []jetstream.Msg
 	for job := range must(c.consumer.Fetch(c.take, jetstream.FetchMaxWait(5*time.Second))).Messages() {
+		got(job.Data())
 		jobs = append(jobs, job)
 	}
 	for at, job := range jobs {
