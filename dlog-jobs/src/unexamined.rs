@@ -15,8 +15,8 @@ const JOBS_MAX: u64 = 200_000;
 const BYTES_MAX: usize = 256 * MIB;
 
 impl Known {
-    /// Adds them to all delayed jobs that the queue has listed. With names, it reads only those. Says what it
-    /// could not search.
+    /// Adds these jobs to the delayed ones. With `names`, it reads only the named jobs. It returns a
+    /// message if a part of the backlog was not searched.
     pub async fn add_unexamined(&mut self, client: &Client, names: Option<&[Name]>) -> Result<Option<String>, Error> {
         let described = client.admin().describe_queue(&self.queue).await?;
         if described.delay_max.is_zero() {

@@ -202,7 +202,10 @@ impl Queues {
 /// Warns of the topics of a queue whose retention may delete its delayed jobs.
 pub async fn warn_of_delays(admin: &Admin, queue: &str) {
     let Ok(queue) = admin.describe_queue(queue).await else { return };
-    for topic in queue.topics.iter().filter(|_| !queue.delay_max.is_zero()) {
+    if queue.delay_max.is_zero() {
+        return;
+    }
+    for topic in &queue.topics {
         if let Ok(described) = admin.describe_topic(topic).await {
             of_delays(&queue, topic, &described.config).into_iter().for_each(dlog_format::out::note);
         }
@@ -228,15 +231,18 @@ pub fn changes_retention(changed: &BTreeMap<String, String>) -> bool {
 
 /// Whether a topic with these settings keeps its records for too short a time.
 pub fn is_retention_short(delay_max: Duration, config: &BTreeMap<String, String>) -> bool {
-    let deletes = config.get("cleanup.policy").is_none_or(|policy| policy.contains("delete"));
     let retention = config.get("retention.ms").and_then(|ms| ms.parse().ok()).map(Duration::from_millis);
-    deletes && retention.is_some_and(|retention| outlasts_retention(delay_max, retention))
+    deletes(config) && retention.is_some_and(|retention| outlasts_retention(delay_max, retention))
+}
+
+/// Whether retention applies to a topic with these settings.
+fn deletes(config: &BTreeMap<String, String>) -> bool {
+    config.get("cleanup.policy").is_none_or(|policy| policy.contains("delete"))
 }
 
 fn of_delays(queue: &QueueDescription, topic: &str, config: &BTreeMap<String, String>) -> Option<String> {
     let value = |key: &str| config.get(key).map_or("", String::as_str);
-    let deletes = value("cleanup.policy") != "compact";
-    if queue.delay_max.is_zero() || !deletes || !queue.topics.iter().any(|own| own == topic) {
+    if queue.delay_max.is_zero() || !deletes(config) || !queue.topics.iter().any(|own| own == topic) {
         return None;
     }
     let (key, cure) = if is_retention_short(queue.delay_max, config) {

@@ -13,6 +13,7 @@ use dlog_format::deletion::DeletionJson;
 use dlog_format::exit::Exit;
 use dlog_format::{out, show};
 use std::collections::{BTreeMap, BTreeSet};
+use tokio::sync::OnceCell;
 
 #[derive(clap::Args, Debug)]
 pub struct AlterArgs {
@@ -105,10 +106,13 @@ async fn alter_one(
     let admin = admin.only_topic(dlog_core::TopicId(before.id));
     tables::warn_of_conversion(client, &before, &config).await;
     let asked = config.clone();
+    // Up to three warnings need the queues, and finding them describes each.
+    let found = OnceCell::new();
+    let queues = || found.get_or_init(|| queue_losses::Queues::find(client));
     if queue_losses::changes_retention(&config)
         && let Ok(after) = admin.alter_topic(name, config.clone(), true).await
     {
-        queue_losses::Queues::find(client).await.of_delays(name, &after, &[]).into_iter().for_each(out::note);
+        queues().await.of_delays(name, &after, &[]).into_iter().for_each(out::note);
     }
     if let Some(deletion) = DeletionJson::of(&admin, name, &config).await {
         // A change that the cluster refuses deletes nothing.
@@ -118,7 +122,7 @@ async fn alter_one(
         };
         let after = after.with_context(cannot)?;
         out::note(deletion.warning(name));
-        queue_losses::Queues::find(client).await.of_retention(name).into_iter().for_each(out::note);
+        queues().await.of_retention(name).into_iter().for_each(out::note);
         // Scripts that were written for earlier versions have no --yes.
         if !dry_run && !args.yes && confirm::has_terminal() {
             confirm::agreed(&format!("Set {}?", changes(&before.config, &after).join(", "))).await?;
@@ -137,7 +141,7 @@ async fn alter_one(
     }
     tables::warn_of_retention(name, &asked, &after);
     if dlog_jobs::compacts(&asked) {
-        queue_losses::Queues::find(client).await.of_compaction(name).into_iter().for_each(out::note);
+        queues().await.of_compaction(name).into_iter().for_each(out::note);
     }
     let changes = changes(&before.config.into_iter().collect(), &after);
     if dry_run {
