@@ -1,4 +1,4 @@
-//! What version 0.7.0 has on the wire stays as it is: later versions only gain messages, fields,
+//! What version 0.8.0 has on the wire stays as it is: later versions only gain messages, fields,
 //! values and methods.
 
 use prost::Message;

@@ -15,4 +15,5 @@ mod released_0_4;
 mod released_0_5;
 mod released_0_6;
 mod released_0_7;
+mod released_0_8;
 mod retries;

@@ -52,11 +52,9 @@ pub fn work(life: &mut Life) {
     for offset in offsets_in(&life.jobs, State::Locked) {
         settle(life, offset, State::Ready, Some("release --delay 0s"));
     }
-    if life.is_upgraded() {
-        life.user(&format!("queue alter {QUEUE} --delay-max 2d --timeout 60s")).ok();
-        life.user(&format!("produce {TOPIC} --delay 1d --timeout 60s")).stdin("never\n").ok();
-        life.jobs.push(Job { state: State::Scheduled, deliveries: 0, receipt: String::new() });
-    }
+    life.user(&format!("queue alter {QUEUE} --delay-max 2d --timeout 60s")).ok();
+    life.user(&format!("produce {TOPIC} --delay 1d --timeout 60s")).stdin("never\n").ok();
+    life.jobs.push(Job { state: State::Scheduled, deliveries: 0, receipt: String::new() });
     produce(life, OUTCOMES.len());
     let ready = offsets_in(&life.jobs, State::Ready);
     let taken = take(|line| life.user(line), &ready);

@@ -155,11 +155,6 @@ impl Life {
         self.pick(&running)
     }
 
-    /// Whether the cluster has this version's feature level.
-    pub fn is_upgraded(&self) -> bool {
-        self.admin("cluster status -o json --timeout 60s").ok().json()["level"] == dlog_replication::level::LEVEL
-    }
-
     pub fn all_nodes_run(&self) -> bool {
         self.cluster().nodes.iter().all(Node::is_started)
     }

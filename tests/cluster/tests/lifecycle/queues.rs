@@ -18,7 +18,7 @@ pub fn finish_a_topic(life: &mut Life) {
     let options = ClientOptions::new(life.cluster().servers().split(',')).with_timeout(wait::LONG);
     let wanted = Vec::from_iter(topic.rows().into_iter().map(|row| (row.partition, row.offset, row.timestamp)));
     // An ordered queue needs two synced steps for each job.
-    let is_ordered = wanted.len() <= 200 && life.is_upgraded();
+    let is_ordered = wanted.len() <= 200;
     let work = async {
         let client = Client::lazy(options, life.user_login())?;
         let mut settings = QueueSettings::default();

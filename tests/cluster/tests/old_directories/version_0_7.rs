@@ -7,7 +7,7 @@ use crate::registry::{Api, avro};
 use dlog_cluster_tests::{Cluster, Turn};
 use serde_json::Value;
 
-fn offsets(jobs: &[Value]) -> Value {
+pub(super) fn offsets(jobs: &[Value]) -> Value {
     let mut offsets = Vec::from_iter(jobs.iter().filter_map(|job| job["offset"].as_u64()));
     offsets.sort_unstable();
     offsets.into()
@@ -62,5 +62,18 @@ fn its_directories_and_backup_hold_all_that_they_held() {
     let saved = cluster.dlog(["cluster", "backup", "-o", "json"]).args([&backup]).ok().json();
     assert_eq!(saved["new_records"], 2, "{saved}");
     assert!(Api::of(&cluster.nodes[0]).register("new-value", &avro("New", &[])) > 5);
+    assert_level_9_is_refused(&cluster);
     finish_and_verify(cluster);
+}
+
+/// Version 0.7 couldn't load a queue with these settings.
+fn assert_level_9_is_refused(cluster: &Cluster) {
+    run(cluster, "queue alter thumbnails --ordered=false --delay-max 0s");
+    for line in [
+        "queue alter thumbnails --ordered",
+        "queue alter thumbnails --delay-max 1h",
+        "queue create other --topic flights --ordered",
+    ] {
+        cluster.dlog(line.split(' ')).run().expect_says(&["needs version 0.8", "finish-upgrade"]);
+    }
 }

@@ -27,13 +27,11 @@ fn create(cluster: &Cluster, binary: &Path, jobs: u64) {
     produce(cluster, "mails --timeout 60s", 0..jobs);
 }
 
-/// Each version's command lets one of two jobs die. The queue stores nothing that the old nodes can't load.
+/// Each version's command lets one of two jobs die. The queues have the newest settings that the old nodes know.
 pub fn let_jobs_die(cluster: &Cluster, old: &Path, new: &Path) {
     create(cluster, old, 2);
-    run(cluster, new, "queue alter mail --ordered=false --delay-max 0s");
-    for line in ["alter mail --ordered", "alter mail --delay-max 1h", "create other --topic mails --ordered"] {
-        super::dlog(cluster, &format!("queue {line}")).expect_says(&["needs version 0.8", "finish-upgrade"]);
-    }
+    run(cluster, new, "queue alter mail --delay-max 1h");
+    run(cluster, new, "queue create other --topic mails --ordered");
     reject(cluster, old);
     reject(cluster, new);
 }

@@ -201,7 +201,7 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
     replace_each(&mut cluster, &new, &mut producing, |cluster, node| {
         if node == 0 {
             assert_eq!(warnings(cluster), ["versions_differ", "upgrade_unfinished"]);
-            cluster.dlog(["cluster", "finish-upgrade"]).run().expect_code(UNSAFE).expect_says(&["n2 runs dlog 0.7.0"]);
+            cluster.dlog(["cluster", "finish-upgrade"]).run().expect_code(UNSAFE).expect_says(&["n2 runs dlog 0.8.0"]);
             administer(cluster, "mixed");
         }
     });
