@@ -13,7 +13,7 @@ use anyhow::Context;
 use dlog_client::v1::HealthResponse;
 use dlog_client::{Client, ErrorCode};
 use dlog_core::text::{escape, escape_lines};
-use dlog_format::cli::args::{TIMEOUT_DEFAULT, WAIT_DEFAULT};
+use dlog_format::cli::args::{TIMEOUT_DEFAULT, WAIT_DEFAULT, allow_long_wait};
 use dlog_format::cli::local_node::LocalNode;
 use dlog_format::cli::{ClientArgs, Output, runtime};
 use dlog_format::exit::Exit;
@@ -66,6 +66,7 @@ pub struct StatusArgs {
 }
 
 #[derive(clap::Args, Debug)]
+#[command(mut_arg("timeout", allow_long_wait))]
 pub struct HealthArgs {
     /// Wait until the cluster is healthy, for at most --timeout (10m by default)
     #[arg(long)]

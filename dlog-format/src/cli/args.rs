@@ -21,7 +21,9 @@ const REPORT_AFTER: Duration = Duration::from_secs(1);
 /// How often a command looks for the login of a development broker that is starting.
 const LOGIN_INTERVAL: Duration = Duration::from_millis(20);
 /// The longest `--timeout`, which is how long a server keeps a request.
-const TIMEOUT_MAX: Duration = Duration::from_secs(600);
+const TIMEOUT_MAX: &str = "10m";
+/// The longest `--timeout` of a command that has `--wait`. Copying a large log can take days.
+const WAIT_MAX: &str = "7d";
 
 /// How to reach the cluster, and for how long to try.
 #[derive(clap::Args, Debug, Clone)]
@@ -172,10 +174,22 @@ pub struct Confirm {
     pub yes: bool,
 }
 
+/// Lets `--timeout` be as long as a wait may take. Every command with `--wait` applies it with
+/// `#[command(mut_arg("timeout", allow_long_wait))]`.
+pub fn allow_long_wait(timeout: clap::Arg) -> clap::Arg {
+    timeout
+        .value_parser(|text: &str| timeout_up_to(text, WAIT_MAX))
+        .help("Time limit for each request, and for --wait [default: 10s, and 10m for --wait]")
+}
+
 fn timeout(text: &str) -> Result<Duration, String> {
+    timeout_up_to(text, TIMEOUT_MAX)
+}
+
+fn timeout_up_to(text: &str, max: &str) -> Result<Duration, String> {
     let timeout = units::duration(text)?;
-    if timeout < Duration::from_millis(1) || timeout > TIMEOUT_MAX {
-        return Err(format!("{text} is out of range: 1ms to 10m are allowed"));
+    if timeout < Duration::from_millis(1) || timeout > units::duration(max)? {
+        return Err(format!("{text} is out of range: 1ms to {max} are allowed"));
     }
     Ok(timeout)
 }
@@ -214,7 +228,7 @@ mod tests {
     #[test]
     fn timeouts() {
         assert_eq!(timeout("1ms"), Ok(Duration::from_millis(1)));
-        assert_eq!((timeout("10m"), timeout("5")), (Ok(TIMEOUT_MAX), Ok(Duration::from_secs(5))));
+        assert_eq!((timeout("10m"), timeout("5")), (Ok(Duration::from_secs(600)), Ok(Duration::from_secs(5))));
         assert!(timeout("0").is_err() && timeout("11m").is_err());
     }
 }

@@ -1,6 +1,7 @@
 //! What the command line takes and refuses, without running it.
 
 use super::Cli;
+use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser};
 use dlog_core::error::ErrorCode;
 use dlog_format::show::problem;
@@ -177,6 +178,55 @@ fn nonsense_and_what_is_not_built_is_refused() {
     ] {
         assert!(!parses(line), "{line}");
     }
+}
+
+/// The words and the definition of each command below this one.
+fn commands<'a>(parent: &'a clap::Command, prefix: &str) -> Vec<(String, &'a clap::Command)> {
+    let mut found = Vec::new();
+    for command in parent.get_subcommands() {
+        let words = format!("{prefix} {}", command.get_name());
+        found.extend(commands(command, &words));
+        found.push((words, command));
+    }
+    found
+}
+
+#[test]
+fn only_commands_that_wait_take_a_timeout_of_days() {
+    let tree = Cli::command();
+    let mut waiting = 0;
+    for (words, command) in commands(&tree, "dlog") {
+        let has = |flag| command.get_arguments().any(|arg| arg.get_long() == Some(flag));
+        if !has("timeout") {
+            continue;
+        }
+        let takes = |timeout: &str| {
+            let parsed = Cli::try_parse_from(words.split(' ').chain(["--timeout", timeout]));
+            !parsed.is_err_and(|error| error.kind() == ErrorKind::ValueValidation)
+        };
+        assert!(takes("10m") && !takes("8d"), "{words}");
+        assert_eq!(takes("7d"), has("wait"), "{words}");
+        waiting += usize::from(has("wait"));
+    }
+    assert!(waiting >= 8, "{waiting}");
+}
+
+/// No other test runs these commands, since they need Kubernetes.
+#[test]
+fn the_manuals_commands_in_pods_parse() {
+    let pages =
+        [include_str!("../../../docs/operating/kubernetes.md"), include_str!("../../../docs/operating/disasters.md")];
+    let text = pages.concat().replace("\\\n", " ");
+    let mut parsed = 0;
+    for line in text.lines().filter(|line| line.contains("kubectl exec")) {
+        let Some((_, rest)) = line.split_once(" -- ") else { continue };
+        let command = rest.split(['|', '>', '`']).next().unwrap_or(rest).replace('\'', "");
+        if let Err(error) = Cli::try_parse_from(command.split_whitespace()) {
+            panic!("{line}: {error}");
+        }
+        parsed += 1;
+    }
+    assert!(parsed >= 9, "{parsed}");
 }
 
 #[test]

@@ -6,6 +6,7 @@ use crate::placement;
 use anyhow::Context;
 use dlog_client::v1::{ChangeNodeResponse, NodeChange, NodeChangeStep};
 use dlog_format::cli::ClientArgs;
+use dlog_format::cli::args::allow_long_wait;
 use dlog_format::exit::Exit;
 use dlog_format::racks::Layout;
 use dlog_format::show::racks::{warning_of_drain, warning_of_leaving};
@@ -25,6 +26,7 @@ pub struct ChangeArgs {
 
 /// Flags of a change that takes time.
 #[derive(clap::Args, Debug)]
+#[command(mut_arg("timeout", allow_long_wait))]
 pub struct LongArgs {
     #[command(flatten)]
     change: ChangeArgs,

@@ -6,6 +6,7 @@ use crate::waiting::{Remaining, wait};
 use anyhow::Context;
 use dlog_client::v1::TopicDescription;
 use dlog_core::TopicName;
+use dlog_format::cli::args::allow_long_wait;
 use dlog_format::cli::{ClientArgs, similar};
 use dlog_format::exit::Exit;
 use dlog_format::racks::Layout;
@@ -13,6 +14,7 @@ use dlog_format::{out, units};
 use std::collections::BTreeSet;
 
 #[derive(clap::Args, Debug)]
+#[command(mut_arg("timeout", allow_long_wait))]
 pub struct MoveArgs {
     /// The partition, like orders/0
     #[arg(value_name = "TOPIC/PARTITION", value_parser = place)]

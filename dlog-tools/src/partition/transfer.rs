@@ -4,7 +4,7 @@ use anyhow::Context;
 use dlog_client::{Client, ErrorCode};
 use dlog_core::TopicName;
 use dlog_core::error::{ErrorDetail, Stage};
-use dlog_format::cli::args::WAIT_DEFAULT;
+use dlog_format::cli::args::{WAIT_DEFAULT, allow_long_wait};
 use dlog_format::cli::{ClientArgs, similar};
 use dlog_format::exit::Exit;
 use dlog_format::out;
@@ -16,6 +16,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(clap::Args, Debug)]
+#[command(mut_arg("timeout", allow_long_wait))]
 pub struct TransferArgs {
     /// The partition, like orders/0
     #[arg(value_name = "TOPIC/PARTITION", value_parser = place)]

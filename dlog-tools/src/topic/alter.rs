@@ -8,6 +8,7 @@ use anyhow::Context;
 use dlog_client::Client;
 use dlog_core::TopicName;
 use dlog_core::limits::{PARTITIONS_PER_TOPIC_MAX, REPLICAS_PER_PARTITION_MAX};
+use dlog_format::cli::args::allow_long_wait;
 use dlog_format::cli::{ClientArgs, similar};
 use dlog_format::deletion::DeletionJson;
 use dlog_format::exit::Exit;
@@ -16,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use tokio::sync::OnceCell;
 
 #[derive(clap::Args, Debug)]
+#[command(mut_arg("timeout", allow_long_wait))]
 pub struct AlterArgs {
     /// Names of the topics
     #[arg(value_name = "NAME", required = true)]

@@ -5,6 +5,7 @@ use anyhow::Context;
 use dlog_client::v1::{CompactPartitionResponse, Compaction, PartitionDescription};
 use dlog_client::{Admin, Error, ErrorCode, HeldBack, OffsetsQuery};
 use dlog_core::{TopicName, text};
+use dlog_format::cli::args::allow_long_wait;
 use dlog_format::cli::{ClientArgs, Output, runtime, similar};
 use dlog_format::exit::Exit;
 use dlog_format::show::compaction;
@@ -12,6 +13,7 @@ use dlog_format::{out, units};
 use std::collections::BTreeMap;
 
 #[derive(clap::Args, Debug)]
+#[command(mut_arg("timeout", allow_long_wait))]
 pub struct CompactArgs {
     /// Name of the topic; its cleanup.policy must be compact or compact,delete
     name: TopicName,
