@@ -7,7 +7,7 @@ import tempfile
 import unittest
 from pathlib import Path
 
-from chart import HelmError, Object, lint, render
+from chart import CHART, HelmError, Object, lint, render
 from pods import DEADLINE, DLOG, Pods, wait_until
 
 # Takes the other branch of each optional part.
@@ -31,6 +31,15 @@ CUSTOM: Object = {
     "tier.endpoint": "http://127.0.0.1:1",
     "tier.existingSecret": "store-keys",
 }
+SWITCHES = [
+    "insecure",
+    "maintenance",
+    "rackFromZone",
+    "spreadOverZones",
+    "admin.enabled",
+    "sql.enabled",
+    "antiAffinity.required",
+]
 
 
 def dlog(*arguments: str | Path) -> str:
@@ -111,6 +120,20 @@ class Rendering(unittest.TestCase):
             with self.assertRaisesRegex(HelmError, named):
                 render(values)
 
+    def test_a_switch_in_quotes_is_true_or_refused(self) -> None:
+        switches = re.findall(r"^ *(\w+): (?:true|false)$", (CHART / "values.yaml").read_text(), re.MULTILINE)
+        self.assertCountEqual(switches, [name.split(".")[-1] for name in SWITCHES], "a new switch joins SWITCHES")
+        for texts, meaning in [(["true", "Yes", "ON", "1"], True), ([""], False)]:
+            wanted = render(dict.fromkeys(SWITCHES, meaning))
+            for text in texts:
+                self.assertEqual(render(dict.fromkeys(SWITCHES, text)), wanted, text)
+        for name in SWITCHES:
+            for text in ["false", "No", "0", "enabled"]:
+                with self.assertRaisesRegex(HelmError, f'{name} is "{text}", but must be true or false'):
+                    render({name: text})
+        with self.assertRaisesRegex(HelmError, "has run without TLS"):
+            render({"insecure": "false"})
+
 
 class Running(unittest.TestCase):
     def install(self, values: Object) -> None:
@@ -185,6 +208,25 @@ class Running(unittest.TestCase):
         pods.wait_until_ready()
         self.admin("cluster", "health", "--wait")
         self.assertEqual(self.admin("consume", "orders", "--node", "dlog-1"), "hello\n")
+
+    def test_a_cluster_that_was_insecure_by_mistake_gets_tls_and_logins(self) -> None:
+        self.install({"insecure": "true", "settings.shards": 1})
+        pods, certs = self.pods, self.pods.folder / "certs"
+        self.form_and_write()
+
+        dlog("cert", "new", certs, "--initial-cluster", ",".join(f"dlog-{i}={pods.host(i)}:7412" for i in range(3)))
+        pods.secrets = {"dlog-admin": certs, **{f"dlog-tls-{i}": certs / f"dlog-{i}" for i in range(3)}}
+        pods.objects = render({"insecure": False, "initialNodes": 0})
+        for ordinal in [2, 1, 0]:
+            self.assertEqual(pods.stop(ordinal), 0)
+            pods.start(ordinal)
+            pods.wait_until_ready()
+            self.admin("cluster", "health", "--wait", "--timeout", "30m")
+        self.admin("cluster", "close", "--yes")
+        self.assertEqual(self.admin("consume", "orders"), "hello\n")
+        with self.assertRaises(subprocess.CalledProcessError) as anonymous:
+            dlog("topic", "list", "--server", f"{pods.address(0)}:7411")
+        self.assertIn("login", anonymous.exception.stderr)
 
     def test_a_lost_majority_is_recovered_in_maintenance(self) -> None:
         values = {"insecure": True, "settings.shards": 1, "persistence.journalSize": "2Gi"}

@@ -2,6 +2,23 @@
 {{- $name := include "dlog.name" . }}
 {{- $settings := append (values .Values.podSettings) .Values.settings }}
 
+{{- /* A template takes every text that isn't empty for true, also "false". */}}
+{{- $switches := pick .Values "insecure" "maintenance" "rackFromZone" "spreadOverZones" }}
+{{- $_ := set $switches "admin.enabled" (.Values.admin).enabled }}
+{{- $_ := set $switches "sql.enabled" (.Values.sql).enabled }}
+{{- $_ := set $switches "antiAffinity.required" (.Values.antiAffinity).required }}
+{{- range $key, $value := $switches }}
+{{- if and $value (not (has (toString $value | lower) (list "true" "yes" "on" "1"))) }}
+{{- $problem := printf "%s is %s, but must be true or false, without quotes" $key (toJson $value) }}
+{{- if eq $key "insecure" }}
+{{- $past := "A cluster that was installed with this value has run without TLS and authentication" }}
+{{- $next := "Keep it running with insecure: true, and see \"Insecure by mistake\" in docs/operating/kubernetes.md" }}
+{{- fail (printf "%s. %s. %s" $problem $past $next) }}
+{{- end }}
+{{- fail (printf "%s. Earlier charts took this value for true" $problem) }}
+{{- end }}
+{{- end }}
+
 {{- if .Values.insecure }}
 {{- if .Values.listeners }}
 {{- fail "listeners can't be combined with insecure: anyone outside could do everything" }}

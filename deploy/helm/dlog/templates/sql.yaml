@@ -46,7 +46,7 @@ spec:
             - --pg-listen={{ .Values.listenAddress }}:7414
             - --flight-listen={{ .Values.listenAddress }}:7415
             - --temp-dir=/var/lib/dlog
-            - {{ ternary "--insecure" "--certs=/etc/dlog-sql" .Values.insecure }}
+            - {{ ternary "--certs=/etc/dlog-sql" "--insecure" (not .Values.insecure) }}
             {{- range .Values.sql.args }}
             - {{ quote . }}
             {{- end }}
