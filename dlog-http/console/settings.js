@@ -56,7 +56,8 @@ const edit = (topic, key) => dialog(key ? `Edit ${key}` : "Add a setting", [
 function rows(topic) {
   const { config, config_defaults: defaults, config_notes: notes = {}, config_inherited: inherited = [] } = topic;
   const isSet = (key) => Boolean(defaults) && !defaults.includes(key);
-  return Object.keys(config).sort((a, b) => isSet(b) - isSet(a)).map((key) => [
+  const keys = Object.keys(config).filter((key) => !key.startsWith("inherited."));
+  return keys.sort((a, b) => isSet(b) - isSet(a)).map((key) => [
     h("code", {}, key),
     [h(isSet(key) ? "code.set" : "code", {}, visible(config[key])), notes[key] && h("small.note", {}, notes[key])],
     h("span.quiet", {}, meaning(key, config[key])),

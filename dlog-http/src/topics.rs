@@ -233,7 +233,7 @@ pub async fn alter(mut call: Call) -> HttpResult {
     };
     Ok(HttpResponse::json(&AlteredTopicJson {
         name: call.name(),
-        config: SettingsJson::of_topic(config),
+        config: SettingsJson(config),
         replicas,
         dry_run,
         would_delete,

@@ -60,14 +60,6 @@ pub struct TopicJson<'a> {
 #[schema(as = Settings)]
 pub struct SettingsJson(pub BTreeMap<String, String>);
 
-impl SettingsJson {
-    /// Leaves out the notes on inherited values, which nobody sets.
-    pub fn of_topic(mut config: BTreeMap<String, String>) -> SettingsJson {
-        config.retain(|key, _| !inherited::SETTINGS.contains(&key.as_str()));
-        SettingsJson(config)
-    }
-}
-
 #[derive(Serialize, ToSchema)]
 #[schema(as = Partition)]
 pub struct PartitionJson<'a> {
@@ -147,7 +139,7 @@ impl<'a> TopicJson<'a> {
         TopicJson {
             name: &topic.name,
             id: topic.id,
-            config: SettingsJson::of_topic(topic.config.clone()),
+            config: SettingsJson(topic.config.clone()),
             config_inherited: (!inherited.is_empty()).then_some(inherited),
             config_notes: (!topic.config_notes.is_empty()).then(|| SettingsJson(topic.config_notes.clone())),
             config_defaults: None,

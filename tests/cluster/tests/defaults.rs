@@ -63,7 +63,8 @@ fn kafkas_reset_takes_the_present_default_also_at_a_node_that_is_behind() {
     }
     let described = cluster.describe("own");
     assert_eq!(described["config_inherited"], serde_json::json!(["retention.ms"]));
-    assert!(!described["config"].to_string().contains("inherited."), "{described}");
+    assert_eq!(described["config"]["inherited.keys"], "retention.ms");
+    assert_eq!(described["config"]["inherited.values"], "retention.ms=2592000000");
     let retention = |topic| cluster.describe(topic)["config"]["retention.ms"].take();
     let wanted = ["2592000000", "3600000", "3600000", "7776000000"];
     wait::until_ok("each has its retention", wait::LONG, || {
