@@ -60,6 +60,7 @@ mod quiet;
 mod recovery;
 mod recreated_topics;
 mod registry;
+mod released_interface;
 mod removed_files;
 mod replicas;
 mod retention;
