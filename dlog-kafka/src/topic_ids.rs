@@ -1,8 +1,9 @@
 //! The UUIDs by which Kafka names topics. They consist of the first eight bytes of the cluster's id
 //! and the topic's id, so no two topics ever share one.
 
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use dlog_core::TopicId;
-use dlog_format::base64;
 use dlog_storage::ClusterId;
 use uuid::Uuid;
 
@@ -19,7 +20,7 @@ pub fn topic_of(cluster: ClusterId, uuid: Uuid) -> Option<TopicId> {
 
 /// The cluster's id in Kafka's form: 22 characters of URL-safe base64.
 pub fn cluster_text(cluster: ClusterId) -> String {
-    base64::kafka_id(&cluster.0)
+    URL_SAFE_NO_PAD.encode(cluster.0)
 }
 
 fn halves(id: [u8; 16]) -> [u64; 2] {

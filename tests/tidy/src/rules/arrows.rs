@@ -68,7 +68,7 @@ const PLACES: &[Place] = &[
     Place { name: TOOLS, uses: &[CORE, SCHEMA, PROTOCOL, CLIENT, JOBS, FORMAT, REGISTRY, HTTP, MIRROR], runtime: true },
     Place {
         name: KAFKA,
-        uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, GROUPS, PROTOCOL, MEMORY, METRICS, NODE, NET, FORMAT],
+        uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, GROUPS, PROTOCOL, MEMORY, METRICS, NODE, NET],
         runtime: true,
     },
     Place {
