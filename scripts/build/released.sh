@@ -63,7 +63,10 @@ if [ -f .cargo/config.toml ]; then
 fi
 sed -n '/^\[profile\.dev/,/^\[profile\.dist\]/p' Cargo.toml | sed '$d' >"$work/profile.toml"
 quick=()
-for crate in "$work"/dlog-*; do quick+=(--config "profile.dev.package.${crate##*/}.opt-level=0"); done
+# Up to 0.8, all crates stand at the top.
+for crate in "$work"/{,node/,tools/}dlog-*; do
+    [ ! -d "$crate" ] || quick+=(--config "profile.dev.package.${crate##*/}.opt-level=0")
+done
 # The packages decide the features of dependencies, so they are those of the Makefile.
 packages=(--workspace)
 if [ "$profile" != dev ]; then

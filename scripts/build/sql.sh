@@ -21,7 +21,11 @@ flock 9
 
 # Cargo goes by paths and times, so it gets a copy of the sources in which a crate is new exactly if its bytes have changed.
 mkdir -p "$cache/sources"
-for source in Cargo.toml sql $(sed -n '/"dlog-sql"/!s|^name = "\(dlog-.*\)"$|\1|p' sql/Cargo.lock); do
+sources=(Cargo.toml sql)
+for crate in {,node/,tools/}dlog-*; do
+    if grep -qxF "name = \"${crate##*/}\"" sql/Cargo.lock; then sources+=("$crate"); fi
+done
+for source in "${sources[@]}"; do
     if diff --recursive --brief --exclude target "$source" "$cache/sources/$source" >/dev/null 2>&1; then continue; fi
     rm -rf "$cache/sources/$source"
     tar --create --dereference --exclude target "$source" | tar --extract --touch --directory "$cache/sources"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The long tests of Kafka's protocol. Run them before a release, and after a change of dlog-kafka/src. Each part fetches
+# The long tests of Kafka's protocol. Run them before a release, and after a change of node/dlog-kafka/src. Each part fetches
 # what it needs into target/kafka. They need Go and Node.js; on Debian and Ubuntu, Java and Maven are installed.
 #
 #   scripts/test/kafka.sh [PART…]                      all parts, or these; tests/interop/README.md describes them

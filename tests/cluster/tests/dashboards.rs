@@ -174,17 +174,17 @@ fn every_reason_of_health_is_explained() {
     let parts = parts.filter(|name| name != "tests.rs").map(|name| format!("dlog-replication/src/health/{name}"));
     let others = [
         "dlog-replication/src/health.rs",
-        "dlog-node/src/state/view.rs",
-        "dlog-node/src/cluster/reach.rs",
-        "dlog-node/src/cluster/health_issues.rs",
-        "dlog-node/src/cluster/health_issues/addresses.rs",
-        "dlog-node/src/cluster/health_issues/damage.rs",
-        "dlog-node/src/cluster/health_issues/disks.rs",
-        "dlog-node/src/cluster/health_issues/fullness.rs",
-        "dlog-node/src/cluster/health_issues/tier.rs",
-        "dlog-node/src/cluster/queues.rs",
-        "dlog-node/src/cluster/lost_nodes.rs",
-        "dlog-node/src/shard/disk_health.rs",
+        "node/dlog-node/src/state/view.rs",
+        "node/dlog-node/src/cluster/reach.rs",
+        "node/dlog-node/src/cluster/health_issues.rs",
+        "node/dlog-node/src/cluster/health_issues/addresses.rs",
+        "node/dlog-node/src/cluster/health_issues/damage.rs",
+        "node/dlog-node/src/cluster/health_issues/disks.rs",
+        "node/dlog-node/src/cluster/health_issues/fullness.rs",
+        "node/dlog-node/src/cluster/health_issues/tier.rs",
+        "node/dlog-node/src/cluster/queues.rs",
+        "node/dlog-node/src/cluster/lost_nodes.rs",
+        "node/dlog-node/src/shard/disk_health.rs",
     ];
     for text in parts.chain(others.map(str::to_string)).map(|path| read(&path)) {
         let code = text.split("#[cfg(test)]").next().unwrap_or_default().to_string();

@@ -13,4 +13,5 @@ pub mod paths;
 pub mod purity;
 pub mod runners;
 pub mod sizes;
+pub mod wings;
 pub mod words;

@@ -4,7 +4,7 @@ use dlog_tidy::assert_none;
 use dlog_tidy::rules::sizes::Ratchet;
 use dlog_tidy::rules::{
     arrows, attributes, built_paths, docs, features, folders, markdown, mutants, named_files, paths, purity, runners,
-    sizes, words,
+    sizes, wings, words,
 };
 use dlog_tidy::tree::Tree;
 
@@ -33,6 +33,11 @@ fn untracked_files_have_no_rules() {
 #[test]
 fn arrows_run_one_way() {
     assert_none("arrows", &arrows::check(&Tree::load().ending("Cargo.toml")));
+}
+
+#[test]
+fn neither_wing_uses_the_other() {
+    assert_none("wings", &wings::check(&Tree::load().ending("Cargo.toml")));
 }
 
 #[test]
@@ -92,7 +97,9 @@ fn nothing_is_switched_off_without_a_reason() {
 
 #[test]
 fn pure_crates_are_pure_and_files_are_opened_in_one_place() {
-    assert_none("purity", &purity::check(&Tree::load().rust()));
+    let files = Tree::load().rust();
+    assert_none("purity", &purity::check(&files));
+    assert_none("pure places", &purity::check_places(&files));
 }
 
 #[test]

@@ -171,7 +171,7 @@ fn check_one(path: &str, table: &Table, violations: &mut Vec<Violation>) {
 
 /// Every dependency of a manifest by the name of its package: normal, dev, build, and those of one
 /// platform.
-fn dependencies(table: &Table) -> Vec<String> {
+pub(super) fn dependencies(table: &Table) -> Vec<String> {
     let mut names = Vec::new();
     for (key, value) in table {
         let Some(inner) = value.as_table() else { continue };

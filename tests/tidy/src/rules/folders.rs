@@ -5,7 +5,7 @@ use crate::rust::RustFile;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// In these crates, a top-level module may use only those that `lib.rs` declares before it.
-const ORDERED: &[&str] = &["dlog-node", "dlog-server"];
+const ORDERED: &[&str] = &["node/dlog-node", "dlog-server"];
 
 /// Finds paths that lead to a later top-level module. Tests may use any.
 pub fn check_order(files: &[RustFile]) -> Vec<Violation> {
@@ -34,7 +34,7 @@ pub fn check_order(files: &[RustFile]) -> Vec<Violation> {
 pub fn check_cycles(files: &[RustFile]) -> Vec<Violation> {
     let modules: Vec<(&str, &str, &RustFile)> = files
         .iter()
-        .filter(|file| file.path.starts_with("dlog-") || file.path.starts_with("sql/"))
+        .filter(|file| !file.path.starts_with("tests/"))
         .filter_map(|file| file.path.split_once("/src/").map(|(name, module)| (name, module, file)))
         .collect();
     let in_folders = modules.iter().filter(|(_, module, _)| module.contains('/'));
@@ -93,8 +93,9 @@ fn word(text: &str) -> &str {
 /// Finds crates with more than a quarter of the product's lines.
 pub fn check_shares(files: &[RustFile]) -> Vec<Violation> {
     let mut lines: BTreeMap<&str, usize> = BTreeMap::new();
-    for file in files.iter().filter(|file| file.path.starts_with("dlog-")) {
-        *lines.entry(file.path.split('/').next().unwrap_or_default()).or_default() += file.text.lines().count();
+    for file in files {
+        let Some(name) = file.path.split('/').take(2).find(|folder| folder.starts_with("dlog-")) else { continue };
+        *lines.entry(name).or_default() += file.text.lines().count();
     }
     let all: usize = lines.values().sum();
     let too_large = lines.into_iter().filter(|(_, lines)| 4 * lines > all);
@@ -106,8 +107,8 @@ mod tests {
     use super::*;
 
     fn lines(path: &str, text: &str) -> Vec<usize> {
-        let lib = RustFile::scan("dlog-node/src/lib.rs", "pub mod low;\n\nmod middle;\n\npub mod high;\n");
-        let found = check_order(&[lib, RustFile::scan(&format!("dlog-node/src/{path}"), text)]);
+        let lib = RustFile::scan("node/dlog-node/src/lib.rs", "pub mod low;\n\nmod middle;\n\npub mod high;\n");
+        let found = check_order(&[lib, RustFile::scan(&format!("node/dlog-node/src/{path}"), text)]);
         found.iter().map(|violation| violation.line).collect()
     }
 
@@ -145,7 +146,8 @@ mod tests {
     #[test]
     fn a_crate_with_more_than_a_quarter_is_found() {
         let file = |name: &str, lines| RustFile::scan(&format!("{name}/src/lib.rs"), &"\n".repeat(lines));
-        let equal = [file("dlog-a", 2), file("dlog-b", 2), file("dlog-c", 2), file("dlog-d", 2), file("tests", 99)];
+        let equal =
+            [file("dlog-a", 2), file("dlog-b", 2), file("node/dlog-c", 2), file("node/dlog-d", 2), file("tests", 99)];
         assert_eq!(check_shares(&equal), []);
         assert_eq!(check_shares(&[&equal[..], &[file("dlog-a", 1)]].concat()).len(), 1);
     }

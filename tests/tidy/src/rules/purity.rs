@@ -19,7 +19,14 @@ struct Ban {
 
 const BANS: &[Ban] = &[
     Ban {
-        crates: &["dlog-core", "dlog-replication", "dlog-consensus", "dlog-groups", "dlog-tier", "dlog-schema"],
+        crates: &[
+            "dlog-core",
+            "dlog-replication",
+            "dlog-consensus",
+            "node/dlog-groups",
+            "node/dlog-tier",
+            "tools/dlog-schema",
+        ],
         words: &[
             "tokio::",
             "tonic::",
@@ -47,7 +54,7 @@ const BANS: &[Ban] = &[
         crates: &[
             "dlog-client/src/backoff",
             "dlog-client/src/consumer/position",
-            "dlog-client/src/consumer/turns",
+            "dlog-client/src/turns",
             "dlog-client/src/producer/in_flight",
             "dlog-client/src/producer/queue",
             "dlog-client/src/retry",
@@ -85,7 +92,7 @@ const BANS: &[Ban] = &[
         why: "the simulator can't run threads: use Disk::sync_each",
     },
     Ban {
-        crates: &["dlog-shard", "dlog-recovery"],
+        crates: &["node/dlog-shard", "node/dlog-recovery"],
         words: &[
             "tokio::",
             "std::fs",
@@ -140,6 +147,13 @@ pub fn check(files: &[RustFile]) -> Vec<Violation> {
     violations
 }
 
+/// Finds the places in [`BANS`] that have no file. After a move, they would check nothing.
+pub fn check_places(files: &[RustFile]) -> Vec<Violation> {
+    let places = BANS.iter().flat_map(|ban| ban.crates);
+    let gone = places.filter(|place| !files.iter().any(|file| is_within(&file.path, place)));
+    gone.map(|place| Violation::new(place, 0, "has no file: correct BANS")).collect()
+}
+
 /// Whether a file belongs to a crate or a module.
 fn is_within(path: &str, place: &str) -> bool {
     path.strip_prefix(place).is_some_and(|rest| rest.starts_with('/') || rest == ".rs")
@@ -190,6 +204,13 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn a_place_without_files_is_found() {
+        let gone = check_places(&[RustFile::scan("dlog-core/src/lib.rs", "")]);
+        let is_gone = |place: &str| gone.iter().any(|violation| violation.path == place);
+        assert!(is_gone("dlog-consensus") && !is_gone("dlog-core"));
     }
 
     #[test]

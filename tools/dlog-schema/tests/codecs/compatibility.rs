@@ -4,7 +4,7 @@ use super::compile;
 use dlog_schema::{Codec, JsonPolicy, Kind, Mismatch};
 use serde_json::{Value, json};
 
-const VERDICTS: &str = include_str!("../../../tests/data/schema-verdicts.json");
+const VERDICTS: &str = include_str!("../../../../tests/data/schema-verdicts.json");
 /// The family, the new schemas and the old ones of the pairs that only Java calls compatible.
 const STRICTER: &[(&str, &[usize], &[usize])] = &[
     // A field changes its type while it enters or leaves a oneof, so old records can't be read.

@@ -196,7 +196,7 @@ mod tests {
 
     #[test]
     fn the_manual_lists_every_metric_and_no_other() {
-        let manual = include_str!("../../docs/reference/metrics.md");
+        let manual = include_str!("../../../docs/reference/metrics.md");
         // A row of the table: | `name` | type | …
         let row = |line: &str| -> Option<String> {
             let (name, rest) = line.strip_prefix("| `")?.split_once("` | ")?;
