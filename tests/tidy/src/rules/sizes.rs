@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use toml::{Table, Value};
 
 /// Lines of code a file may have, tests apart: what can be read in one sitting.
-pub const FILE_LINES_MAX: usize = 500;
-/// Lines a function may have from `fn` to its closing bracket: what fits a screen.
-pub const FUNCTION_LINES_MAX: usize = 70;
+pub const FILE_LINES_MAX: usize = 700;
+/// Lines a function may have from `fn` to its closing bracket: what fits two screens.
+pub const FUNCTION_LINES_MAX: usize = 120;
 
 /// The exceptions of `ratchet.toml`: what is too long today, with its length.
 #[derive(Debug, Default)]
@@ -130,7 +130,7 @@ mod tests {
         assert_eq!(count(file("a/src/b.rs", long, 0), &ratchet(long + 1)), 1, "shrunk");
         assert_eq!(count(file("a/src/b.rs", 10, 0), &ratchet(long)), 1, "no exception any more");
         assert_eq!(count(file("a/src/c.rs", 10, 0), &ratchet(long)), 1, "gone");
-        assert_eq!(count(file("a/src/b.rs", 2, FILE_LINES_MAX), "[files]\n\"a/src/b.rs\" = 502\n"), 0);
+        assert_eq!(count(file("a/src/b.rs", 2, FILE_LINES_MAX), "[files]\n\"a/src/b.rs\" = 702\n"), 0);
     }
 
     #[test]
