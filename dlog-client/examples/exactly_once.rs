@@ -23,7 +23,8 @@ pub async fn copy(servers: &str, name: &str) -> Result<(), Error> {
     options.transactional = true;
     let mut consumer = client.shared_consumer("copiers", options).await?;
     loop {
-        let (mut transaction, end) = (producer.begin(), Instant::now() + Duration::from_millis(100));
+        let mut transaction = producer.begin();
+        let end = Instant::now() + Duration::from_millis(100);
         while Instant::now() < end
             && let Ok(Some(event)) = timeout_at(end, consumer.next()).await
         {

@@ -179,7 +179,8 @@ impl Admin {
     /// # Errors
     /// `unknown_topic`, `timeout`.
     pub async fn refresh_topic(&self, name: &str, age: Duration) -> Result<u32, Error> {
-        let (client, name) = (&self.client, topic_name(name)?);
+        let client = &self.client;
+        let name = topic_name(name)?;
         let known = client.view().topics.get(&name).filter(|topic| topic.asked_at.elapsed() < age).cloned();
         let since = Instant::now().checked_sub(age).unwrap_or_else(Instant::now);
         let topic = match known {
@@ -203,7 +204,9 @@ impl Admin {
         partitions: &[u32],
         query: OffsetsQuery,
     ) -> Result<Vec<v1::PartitionOffsets>, Error> {
-        let (client, name, deadline) = (&self.client, topic_name(name)?, self.client.deadline());
+        let client = &self.client;
+        let name = topic_name(name)?;
+        let deadline = self.client.deadline();
         let mut partitions: Vec<_> = partitions.iter().copied().map(PartitionIndex).collect();
         // Cached metadata may lack added partitions. If the caller names partitions, try the cache
         // first.

@@ -212,7 +212,8 @@ impl BatchStream {
     /// A stream that follows tries for ever, so its silence must not pass for a quiet topic.
     fn warn_of_outage(&mut self, error: &Error) {
         if self.failing_since.get_or_insert_with(Instant::now).elapsed() >= WARN_AFTER {
-            let (topic, partition) = (&self.name, self.request.partition);
+            let topic = &self.name;
+            let partition = self.request.partition;
             tracing::warn!("{topic}/{partition} can't be read, and is tried again: {error}");
             self.failing_since = None;
         }
@@ -221,7 +222,8 @@ impl BatchStream {
     /// Waits before the next attempt, which goes to another replica.
     pub(crate) async fn pause(&mut self, error: Error) -> Result<(), Error> {
         self.close();
-        let (failed_at, hinted) = (Instant::now(), self.take_hint(&error));
+        let failed_at = Instant::now();
+        let hinted = self.take_hint(&error);
         let what = format!("reading {}/{} from offset {}", self.name, self.request.partition, self.request.from);
         let deadline = if self.is_patient { Deadline::never() } else { self.deadline };
         if self.tries.pause(error, hinted, &what, deadline).await.map_err(Error::of_read)? == Next::Ask {
@@ -242,11 +244,13 @@ impl BatchStream {
 
     /// The replica to ask now: the chosen one, otherwise the next in turn.
     async fn replica(&mut self) -> Result<NodeInfo, Error> {
-        let (name, partition) = (&self.name, PartitionIndex(self.request.partition));
+        let name = &self.name;
+        let partition = PartitionIndex(self.request.partition);
         let within = Deadline::after(self.within(FINDING.min(self.timeout)));
         if let Some(node) = &mut self.node {
             // The node may have moved. If no other can say so, it is tried where it was.
-            if let Some(since) = self.stale_since.take().filter(|_| !self.is_patient)
+            if let Some(since) = self.stale_since.take()
+                && !self.is_patient
                 && self.client.refresh(name, false, since, within).await.is_ok()
                 && let Some(known) = self.client.node_by_id(node.id)
             {
@@ -261,10 +265,12 @@ impl BatchStream {
 
     async fn call(&mut self) -> Result<(NodeInfo, Streaming<v1::ConsumeResponse>, StreamPermit), Error> {
         let node = self.replica().await?;
-        let (connections, asked_at) = (self.client.connections(), Instant::now());
+        let connections = self.client.connections();
+        let asked_at = Instant::now();
         let permit = connections.permit(&node.address).await;
         self.deadline = self.deadline.later_by(asked_at.elapsed());
-        let (request, within) = (self.client.request(self.request.clone()), self.within(OPENING));
+        let request = self.client.request(self.request.clone());
+        let within = self.within(OPENING);
         let connection = connections.get_for(&node.address, &permit, Deadline::after(within)).await?;
         let mut log = services::log_client(connection.channel.clone());
         let call = async move {
@@ -283,7 +289,8 @@ impl BatchStream {
             Some(open) => open,
             None => self.call().await?,
         };
-        let (within, is_at_end) = (self.within(SILENCE), self.is_at_end());
+        let within = self.within(SILENCE);
+        let is_at_end = self.is_at_end();
         let (NodeInfo { name, address, .. }, answers, _) = self.open.insert(open);
         let (code, text) = match tokio::time::timeout(within, answers.message()).await {
             Ok(Ok(None)) if !is_at_end => (ErrorCode::Unavailable, "ended the stream too early"),
@@ -302,7 +309,8 @@ impl BatchStream {
 
     /// Intact batches are returned even if a damaged one follows. The next call begins with that one.
     fn check(&mut self, mut marks: v1::ConsumeResponse) -> Result<CheckedBatches, Error> {
-        let (mut next, mut batches) = (Offset(self.request.from), Vec::with_capacity(marks.batches.len()));
+        let mut next = Offset(self.request.from);
+        let mut batches = Vec::with_capacity(marks.batches.len());
         for batch in std::mem::take(&mut marks.batches) {
             match check_batch(&batch, next, Offset(marks.next_offset), batches.is_empty()) {
                 Ok(header) => {
@@ -310,7 +318,8 @@ impl BatchStream {
                     batches.push((header, batch));
                 }
                 Err(text) if batches.is_empty() => {
-                    let (topic, partition) = (&self.name, self.request.partition);
+                    let topic = &self.name;
+                    let partition = self.request.partition;
                     let text = format!("what was read of {topic}/{partition} at offset {next} is damaged: {text}");
                     return Err(Error::rejected(ErrorCode::CorruptData, text));
                 }
@@ -328,7 +337,8 @@ impl BatchStream {
 /// offset, and one that is too great would look like a gap.
 pub(crate) fn check_batch(batch: &Bytes, next: Offset, end: Offset, is_first: bool) -> Result<BatchHeader, String> {
     let header = validate(batch, BatchLimits::HARD).map_err(|error| error.to_string())?;
-    let (first, after) = (header.base_offset, header.next_offset());
+    let first = header.base_offset;
+    let after = header.next_offset();
     if after <= next || after > end || (first < next && !is_first) {
         return Err(format!("a batch has offsets {first} to {after}, exclusive"));
     }

@@ -364,13 +364,15 @@ impl Client {
         T: Send + 'static,
         F: Future<Output = Result<Response<T>, Status>> + Send + 'static,
     {
-        let (mut tries, mut named) = (Tries::new(retry, random_seed()), None::<String>);
+        let mut tries = Tries::new(retry, random_seed());
+        let mut named = None::<String>;
         loop {
             let mut addresses = self.addresses(first);
             // A node that is behind names another, which a new client may not know yet.
             addresses.extend(named.take().filter(|named| !addresses.contains(named)));
             tries.set_elsewhere(addresses.len() > 1);
-            let (mut last, mut strangers) = (None, 0);
+            let mut last = None;
+            let mut strangers = 0;
             for address in &addresses {
                 // A call that is slow, or must not be repeated, gets all of the remaining time.
                 let bound = if retry == Retry::Always { ATTEMPT } else { LONGEST_CALL };
@@ -430,7 +432,8 @@ impl Client {
         if topic.asked_at.elapsed() < TOPIC_AGE || self.inner.renewing.swap(true, Ordering::Relaxed) {
             return;
         }
-        let (client, name) = (self.clone(), topic.name.clone());
+        let client = self.clone();
+        let name = topic.name.clone();
         tokio::spawn(async move {
             let renewed = client.refresh(&name, false, Instant::now(), client.deadline()).await;
             // If no node answered, the next caller tries again.

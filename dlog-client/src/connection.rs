@@ -172,7 +172,8 @@ impl Connections {
     }
 
     async fn open(&self, target: &Target, within: Duration) -> Result<Channel, Error> {
-        let (mut address, until) = (target.address.clone(), Deadline::after(within));
+        let mut address = target.address.clone();
+        let until = Deadline::after(within);
         if let Some(router) = &self.router {
             address = until.bound(router.find(&address)).await.unwrap_or(address);
         }

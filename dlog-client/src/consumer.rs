@@ -384,7 +384,8 @@ fn empty_rack(client: &Client, rack: &str, topic: &Topic, partitions: &[Partitio
     if empty.is_empty() {
         return None;
     }
-    let (name, which) = (&topic.name, empty.join(", "));
+    let name = &topic.name;
+    let which = empty.join(", ");
     Some(format!("no replica of partition {which} of {name} stands in rack {rack}: other replicas are read"))
 }
 

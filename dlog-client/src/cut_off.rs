@@ -50,7 +50,8 @@ impl Client {
         let addresses = BTreeSet::from_iter(others.map(|node| node.client_address.clone()).chain(self.addresses(0)));
         let mut calls = JoinSet::new();
         for address in addresses {
-            let (client, request) = (self.clone(), request.clone());
+            let client = self.clone();
+            let request = request.clone();
             calls.spawn(async move {
                 client.call(&address, within, |connection| client.ask_metadata(connection, &request, within)).await
             });

@@ -54,10 +54,12 @@ impl GroupConsumer {
     pub(crate) async fn open(client: Client, group: String, options: ConsumerOptions) -> Result<GroupConsumer, Error> {
         // A missing topic must give its own error before the reader joins the group.
         let topic = Consumer::find_topic(&client, &options, client.deadline()).await?;
-        let (done, (commands, received), (lose, lost)) =
-            (Arc::<Mutex<Offsets>>::default(), mpsc::channel(1), mpsc::channel(1));
+        let done = Arc::<Mutex<Offsets>>::default();
+        let (commands, received) = mpsc::channel(1);
+        let (lose, lost) = mpsc::channel(1);
         let reader = Reader::join(client.clone(), group, &topic, Arc::clone(&done)).await?;
-        let (from, deadline) = (options.from, Deadline::after(options.timeout));
+        let from = options.from;
+        let deadline = Deadline::after(options.timeout);
         let mut consumer =
             Consumer::of_topic(client, Arc::clone(&topic), options, reader.committed(), deadline).await?;
         // A start such as "latest" moves. Unless it is committed, the next run would skip the
@@ -65,13 +67,16 @@ impl GroupConsumer {
         if from != Start::Earliest {
             let mut starts = consumer.positions();
             starts.retain(|partition, _| !reader.committed().contains_key(partition));
-            for (partition, next) in starts.iter().filter(|_| !reader.committed().is_empty()) {
-                consumer.warnings.extend(skipped(&topic, *partition, from, *next));
+            if !reader.committed().is_empty() {
+                for (partition, next) in starts.iter() {
+                    consumer.warnings.extend(skipped(&topic, *partition, from, *next));
+                }
             }
             *done.lock().unwrap_or_else(PoisonError::into_inner) = starts;
         }
         tokio::spawn(reader.run(received, lose));
-        let (read, last) = (BTreeMap::new(), None);
+        let read = BTreeMap::new();
+        let last = None;
         Ok(GroupConsumer { consumer, done, read, last, is_by_hand: false, commands, lost, is_lost: false })
     }
 

@@ -29,9 +29,12 @@ impl Client {
     /// version, their id or their clock.
     pub async fn next_ids(&self, count: u32) -> Result<Vec<i64>, Error> {
         unique_id::check_count(count).map_err(|why| Error::rejected(ErrorCode::InvalidArgument, why))?;
-        let (deadline, mut tries) = (self.deadline(), Tries::new(Retry::Always, random_seed()));
+        let deadline = self.deadline();
+        let mut tries = Tries::new(Retry::Always, random_seed());
         loop {
-            let (mut asked, mut refusal, mut failure) = (BTreeSet::new(), None, None);
+            let mut asked = BTreeSet::new();
+            let mut refusal = None;
+            let mut failure = None;
             // Each node that is asked may name further ones.
             while let Some(address) = self.id_sources().find(|address| !asked.contains(address)) {
                 tries.set_elsewhere(self.addresses(0).len() > 1);
@@ -90,7 +93,8 @@ impl Client {
     /// Learns the cluster's id, so that no ids of two clusters are mixed, and the nodes to turn to
     /// if this one fails.
     async fn learn_nodes_from(&self, address: &str, deadline: Deadline) -> Result<(), Error> {
-        let (asked_at, within) = (Instant::now(), deadline.remaining(ATTEMPT));
+        let asked_at = Instant::now();
+        let within = deadline.remaining(ATTEMPT);
         let request = self.timed_request(v1::MetadataRequest::default(), within);
         let answer = self.call(address, within, |connection| async move {
             services::cluster_client(connection.channel).metadata(request).await

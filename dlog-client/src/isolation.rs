@@ -78,12 +78,14 @@ impl HeldBack {
         replica: Option<(&NodeInfo, Marks)>,
         wait: Duration,
     ) -> Result<(), Error> {
-        let (waiting, mut pause) = (Deadline::after(wait), PAUSE_MIN);
+        let waiting = Deadline::after(wait);
+        let mut pause = PAUSE_MIN;
         while !self.is_empty() && !waiting.has_passed() {
             waiting.sleep(pause).await;
             pause = PAUSE_MAX.min(2 * pause);
             let partitions = Vec::from_iter(self.ends.keys().copied());
-            let (query, deadline) = (OffsetsQuery::default(), client.deadline());
+            let query = OffsetsQuery::default();
+            let deadline = client.deadline();
             let all = match replica {
                 Some((node, marks)) => client.replica_offsets(node, marks, topic, &partitions, query, deadline).await?,
                 None => client.leader_offsets(topic, &partitions, query, deadline).await?,

@@ -62,7 +62,8 @@ pub(crate) struct View {
 impl Topic {
     pub(crate) fn route(&self, partition: PartitionIndex) -> Result<&Route, Error> {
         self.partitions.get(partition.0 as usize).ok_or_else(|| {
-            let (name, count) = (&self.name, self.partitions.len());
+            let name = &self.name;
+            let count = self.partitions.len();
             Error::rejected(ErrorCode::UnknownPartition, format!("topic {name} has {count} partitions, no {partition}"))
         })
     }
@@ -105,7 +106,8 @@ impl View {
         (self.cluster_id, self.is_replaced) = (Some(cluster_id), false);
         for node in &answer.nodes {
             let id = NodeId(node.id);
-            let (name, rack) = (node.name.clone(), node.rack.clone());
+            let name = node.name.clone();
+            let rack = node.rack.clone();
             let info = NodeInfo { id, name, address: node.client_address.clone(), rack };
             self.nodes.insert(id, info);
         }

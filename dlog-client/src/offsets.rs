@@ -139,7 +139,8 @@ impl Client {
         let mut tries = Tries::new(Retry::Always, random_seed());
         let bound = if marks == Marks::Confirmed { ATTEMPT_CONFIRMED } else { ATTEMPT };
         loop {
-            let (partitions, within) = (partitions.to_vec(), deadline.remaining(bound));
+            let partitions = partitions.to_vec();
+            let within = deadline.remaining(bound);
             let question = Question { topic: topic.id, partitions, marks, query, within };
             let (group, answers) = self.clone().asked(node.clone(), question).await;
             let mut found = Vec::with_capacity(group.len());

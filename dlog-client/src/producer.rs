@@ -257,10 +257,11 @@ impl Producer {
     /// As [`Producer::send`], to this topic and no later one with its name.
     pub(crate) async fn send_to(&self, topic: &Arc<Topic>, mut record: Record) -> Result<Delivery, Error> {
         let shared = &self.inner.shared;
-        let (cost, deadline) =
-            (shared.ready(&topic.name, &mut record)?, shared.clock.now().plus(shared.options.timeout));
+        let cost = shared.ready(&topic.name, &mut record)?;
+        let deadline = shared.clock.now().plus(shared.options.timeout);
         let room = self.room(cost.min(shared.options.in_flight_bytes), deadline).await?;
-        let (partition, (reply, answer)) = (self.choose(topic, None, &record, cost)?, oneshot::channel());
+        let partition = self.choose(topic, None, &record, cost)?;
+        let (reply, answer) = oneshot::channel();
         self.to_queue(
             topic,
             partition,

@@ -113,9 +113,10 @@ impl Tries {
     /// The error for the caller after the deadline: `timeout` with `error` as its cause, or `error`
     /// itself if only another node could have helped.
     pub(crate) fn too_late(&mut self, error: Error, what: &str) -> Error {
-        match error.is_retryable() {
-            true => Error::timeout(self.outcome, what, Some(self.cause(error))),
-            false => self.told(error),
+        if error.is_retryable() {
+            Error::timeout(self.outcome, what, Some(self.cause(error)))
+        } else {
+            self.told(error)
         }
     }
 
@@ -123,8 +124,8 @@ impl Tries {
     /// attempt before it says more.
     fn cause(&mut self, latest: Error) -> Error {
         let cut = latest.detail().stage == Stage::Connection;
-        let earlier = self.earlier.take().filter(|_| cut);
-        earlier.unwrap_or(latest)
+        let earlier = self.earlier.take();
+        if cut { earlier.unwrap_or(latest) } else { latest }
     }
 
     fn allows(&self, error: &Error) -> bool {

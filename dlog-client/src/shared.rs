@@ -111,7 +111,8 @@ impl Client {
         group: impl Into<String>,
         options: SharedOptions,
     ) -> Result<SharedConsumer, Error> {
-        let (group, mut existing) = (group.into(), BTreeMap::new());
+        let group = group.into();
+        let mut existing = BTreeMap::new();
         for topic in &options.topics {
             let topic = Consumer::find_topic(self, &options.of_topic(topic), self.deadline()).await?;
             existing.insert(topic.id, topic.partitions.len() as u32);
@@ -119,8 +120,9 @@ impl Client {
         let Some(reading) = options.topics.first().map(|topic| Arc::new(options.of_topic(topic))) else {
             return Err(Error::rejected(ErrorCode::InvalidArgument, "a shared consumer needs at least one topic"));
         };
-        let ((wake, news), (open, closed), (joins, joined)) =
-            (mpsc::channel(1), oneshot::channel(), oneshot::channel());
+        let (wake, news) = mpsc::channel(1);
+        let (open, closed) = oneshot::channel();
+        let (joins, joined) = oneshot::channel();
         let link = Arc::new(Link::new(self.clone(), group.clone(), options.topics, wake));
         let patience = if options.follow { Duration::MAX } else { options.timeout };
         // The task joins, so that it leaves again if this future is dropped.
@@ -280,7 +282,8 @@ impl SharedConsumer {
     }
 
     fn look_up(&mut self, grant: u64, partitions: &[TopicPartition], after: Duration) {
-        let (starts, partitions) = (Arc::clone(&self.starts), partitions.to_vec());
+        let starts = Arc::clone(&self.starts);
+        let partitions = partitions.to_vec();
         self.lookups.spawn(async move {
             tokio::time::sleep(after).await;
             Lookup { grant, found: starts.find(&partitions).await, partitions }
@@ -289,7 +292,8 @@ impl SharedConsumer {
 
     /// Starts the readers of the partitions that were found, and looks the others up again.
     fn start(&mut self, Lookup { grant, mut partitions, found }: Lookup) -> Result<Option<Event>, Error> {
-        let (mut assigned, mut together) = (Vec::new(), partitions.len());
+        let mut assigned = Vec::new();
+        let mut together = partitions.len();
         match found {
             Ok(Found { beginnings, warnings }) => {
                 self.readers.warnings.extend(warnings);

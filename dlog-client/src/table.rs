@@ -97,7 +97,8 @@ impl Client {
     /// As [`Client::table`], by cached metadata. This is for dlog's own gateway.
     #[doc(hidden)]
     pub async fn table_over(&self, producer: Producer, name: &str) -> Result<Table, Error> {
-        let (name, deadline) = (topic_name(name)?, self.deadline());
+        let name = topic_name(name)?;
+        let deadline = self.deadline();
         if self.topic(&name, false, deadline).await?.partitioner.is_none() {
             // The topic may have been converted a moment ago.
             let topics = vec![(&TopicRef::Name(name.clone())).into()];
@@ -139,10 +140,14 @@ impl Table {
     /// `invalid_argument` unless the key has 1 to 4,096 bytes; `timeout`, also while a transaction stays
     /// open in the key's partition.
     pub async fn get(&self, key: impl Into<Bytes>) -> Result<Option<Entry>, Error> {
-        let (key, committed, client) = (checked(key.into())?, self.read == ReadLevel::Committed, &self.client);
+        let key = checked(key.into())?;
+        let committed = self.read == ReadLevel::Committed;
+        let client = &self.client;
         let partition = self.partition_of(&key);
         let call = |connection: Connection, within, _| {
-            let (topic, key, timeout_ms) = (selector(&self.topic), key.clone(), wait_ms(within));
+            let topic = selector(&self.topic);
+            let key = key.clone();
+            let timeout_ms = wait_ms(within);
             let request = client.timed_request(v1::GetKeyRequest { topic, key, committed, timeout_ms }, within);
             async move { services::kv_client(connection.channel).get(request).await }
         };

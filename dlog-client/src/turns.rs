@@ -34,9 +34,10 @@ impl Turns {
             replicas.into_iter().partition(|one| if by_rack { one.in_rack } else { leader == Some(one.node) });
         let round = self.turn / 2;
         let pick = |from: &[Choice]| from.get(round % from.len().max(1)).copied();
-        let chosen = match self.turn.is_multiple_of(2) {
-            true => pick(&preferred).or_else(|| pick(&others)),
-            false => pick(&others).or_else(|| pick(&preferred)),
+        let chosen = if self.turn.is_multiple_of(2) {
+            pick(&preferred).or_else(|| pick(&others))
+        } else {
+            pick(&others).or_else(|| pick(&preferred))
         };
         let at_home = !by_rack || chosen.is_some_and(|one| one.in_rack);
         self.elsewhere_since = if at_home { None } else { self.elsewhere_since.or(Some(now)) };

@@ -38,7 +38,8 @@ impl ElectionTimer {
     /// Timeouts in `ticks..2 * ticks`.
     pub(crate) fn new(seed: u64, ticks: u32) -> ElectionTimer {
         let ticks = ticks as usize;
-        let (random, delays) = (fastrand::Rng::with_seed(seed), Delays::default());
+        let random = fastrand::Rng::with_seed(seed);
+        let delays = Delays::default();
         ElectionTimer { random, ticks, drawn: ticks, drawn_for: None, times: 1, delays }
     }
 

@@ -34,7 +34,9 @@ impl Giving {
         has: RangeInclusive<LogIndex>,
         bytes_max: usize,
     ) -> Output {
-        let (peer, from, to) = (answer.to, answer.index.next(), through.min(*has.end()).next());
+        let peer = answer.to;
+        let from = answer.index.next();
+        let to = through.min(*has.end()).next();
         if answer.index < *has.start() || from >= to {
             return Output::Send { message: PeerMessage { reject: true, ..answer } };
         }

@@ -159,7 +159,8 @@ impl LogView {
     pub(crate) fn truncate(&mut self, from: LogIndex) {
         assert!(from > self.applied, "cut at {from}, applied {}", self.applied);
         let first_gone = self.frame(from).expect("frames above the applied one are pinned");
-        let (next_offset, crc) = (first_gone.base_offset, first_gone.previous_crc);
+        let next_offset = first_gone.base_offset;
+        let crc = first_gone.previous_crc;
         let index = from.previous();
         let term = self.term(index).expect("the index before a frame has a term");
         while self.last.index >= from {

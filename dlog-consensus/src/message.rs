@@ -464,7 +464,8 @@ impl WireEntry {
     }
 
     fn from_raft(entry: Entry) -> WireEntry {
-        let (term, index) = (Term(entry.term), LogIndex(entry.index));
+        let term = Term(entry.term);
+        let index = LogIndex(entry.index);
         WireEntry { term, index, kind: kind_of(&entry), payload: entry.data }
     }
 }

@@ -75,7 +75,8 @@ impl ReplicaOptions {
     /// idle. A new commit index waits 1 ms for the next append. Appends are smaller, because on a full
     /// link those of other logs wait behind each.
     pub fn of_node() -> ReplicaOptions {
-        let (commit_notice_after, append_bytes_max) = (Duration::from_millis(1), 256 * limits::KIB);
+        let commit_notice_after = Duration::from_millis(1);
+        let append_bytes_max = 256 * limits::KIB;
         ReplicaOptions { heartbeat_ticks: 4, commit_notice_after, append_bytes_max, ..ReplicaOptions::default() }
     }
 
@@ -124,9 +125,10 @@ impl ReplicaOptions {
                 .min(limits::APPENDS_IN_FLIGHT_MAX),
             check_quorum: true,
             pre_vote: true,
-            read_only_option: match mutants::is(Mutant::LeaseRead) {
-                true => ReadOnlyOption::LeaseBased,
-                false => ReadOnlyOption::Safe,
+            read_only_option: if mutants::is(Mutant::LeaseRead) {
+                ReadOnlyOption::LeaseBased
+            } else {
+                ReadOnlyOption::Safe
             },
             skip_bcast_commit: !self.commit_notice_after.is_zero(),
             max_uncommitted_size: self.uncommitted_bytes_max as u64,

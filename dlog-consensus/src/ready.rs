@@ -127,7 +127,8 @@ impl Driver {
         (commit, as_of): (LogIndex, LogIndex),
         seed: u64,
     ) -> Result<Driver, LoadError> {
-        let (replica, log) = (restored.state.replica, restored.state.log);
+        let replica = restored.state.replica;
+        let log = restored.state.log;
         let vote = restored.state.vote.map_or(0, |vote| vote.0);
         let state = HardState { term: restored.state.term.0, vote, commit: commit.0, ..HardState::default() };
         let config = options.raft_config(log, replica, commit.0)?;
@@ -483,7 +484,8 @@ impl Driver {
 
     fn apply(&mut self, committed: &[Entry], drained: &mut Option<Drained>) {
         let Some(last) = committed.last() else { return };
-        let (drained, view) = (drained.get_or_insert_default(), &self.raw.store().view);
+        let drained = drained.get_or_insert_default();
+        let view = &self.raw.store().view;
         let frames = committed.iter().map(|entry| view.frame(LogIndex(entry.index)));
         drained.committed.extend(frames.map(|frame| frame.expect("unapplied frames are pinned").clone()));
         let last = last.index;
@@ -565,7 +567,10 @@ impl Driver {
         let mut waiting: Vec<_> = progress.map(|(id, peer)| (ReplicaId(*id), LogIndex(peer.next_idx))).collect();
         waiting.sort_unstable();
         for fetch in self.storage_mut().take_fetch_requests(&waiting) {
-            let (from, to, max_bytes, peer) = (fetch.from, fetch.to, fetch.max_bytes, fetch.peer);
+            let from = fetch.from;
+            let to = fetch.to;
+            let max_bytes = fetch.max_bytes;
+            let peer = fetch.peer;
             out.push(Output::ReadEntries { fetch: fetch.id, from, to, max_bytes, peer });
         }
     }
@@ -582,6 +587,7 @@ pub(crate) fn frame_after(log: LogId, last: LogPoint, entry: Entry) -> Frame {
         }
         _ => 0,
     };
-    let (term, index) = (Term(entry.term), LogIndex(entry.index));
+    let term = Term(entry.term);
+    let index = LogIndex(entry.index);
     Frame::new(log, kind, term, index, last.next_offset, count, last.crc, entry.data)
 }

@@ -108,7 +108,8 @@ impl Repair {
             };
             if !self.faults.values().any(overlaps) {
                 let key = (fault.segment, fault.generation, fault.position);
-                let (state, no) = (State::Waits(0), BTreeSet::new());
+                let state = State::Waits(0);
+                let no = BTreeSet::new();
                 let turn = self.faults.len();
                 self.faults.insert(key, UnderWay { fault: *fault, place: fault.start(), state, no, lost: false, turn });
             }

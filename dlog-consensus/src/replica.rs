@@ -428,7 +428,8 @@ impl Replica {
 
     /// Passes a checked message to the raft crate.
     fn step_message(&mut self, message: PeerMessage, snapshot: Option<Box<Snapshot>>) {
-        let (from, term) = (message.from, message.term);
+        let from = message.from;
+        let term = message.term;
         let committed = (message.kind == MessageKind::HeartbeatResponse).then_some(message.commit);
         let is_empty_append = message.kind == MessageKind::Append && message.entries.is_empty();
         let commit_before = self.driver.commit();
@@ -460,7 +461,8 @@ impl Replica {
             StateRole::Candidate | StateRole::PreCandidate => Role::Candidate,
             StateRole::Follower => Role::Follower,
         };
-        let (term, leader) = (self.term(), self.leader());
+        let term = self.term();
+        let leader = self.leader();
         if (term, role, leader) == (self.progress.term, self.progress.role, self.progress.leader) {
             return;
         }

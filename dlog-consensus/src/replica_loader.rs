@@ -91,7 +91,8 @@ impl ReplicaLoader {
         state: StateFound,
         options: &ReplicaOptions,
     ) -> Result<ReplicaLoader, LoadError> {
-        let (replica, state_applied) = (restored.state.replica, state.applied);
+        let replica = restored.state.replica;
+        let state_applied = state.applied;
         let restart = match state.origin {
             Some(origin) if restored.state.log.has_state() => restart(&mut restored, state_applied, &origin)?,
             _ => None,
@@ -117,17 +118,16 @@ impl ReplicaLoader {
             || table_index < start
             || restored.state.term < restored.last.term
         {
-            let (first, applied) = (start, state_applied);
+            let first = start;
+            let applied = state_applied;
             return Err(LoadError::Indexes { replica, first, last, commit, applied });
         }
         check_term_starts(&restored)?;
         let membership_index = restored.state.membership_index;
         // The state store is never ahead of a membership change that isn't durable
         // (`Replica::apply_commands`). The loader relies on that only to pass damage.
-        let replayed = match restored.state.log.has_state() {
-            true => state_applied.min(membership_index.max(start)),
-            false => table_index,
-        };
+        let replayed =
+            if restored.state.log.has_state() { state_applied.min(membership_index.max(start)) } else { table_index };
         let first = replayed.min(commit).next();
         let as_of = if ahead { table_index } else { LogIndex::ZERO };
         let view = LogView::new(&restored, commit);
@@ -173,7 +173,9 @@ impl ReplicaLoader {
     /// # Errors
     /// [`LoadError::Frame`] if it isn't the next one, or can't be applied.
     pub fn replay(&mut self, frame: Frame) -> Result<(), LoadError> {
-        let (replica, expected, found) = (self.restored.state.replica, self.next, frame.index);
+        let replica = self.restored.state.replica;
+        let expected = self.next;
+        let found = frame.index;
         let wrong = |reason: &str| LoadError::Frame { replica, expected, found, reason: reason.to_owned() };
         if found != expected || found > self.restored.last.index {
             return Err(wrong("it is another one"));
@@ -184,13 +186,18 @@ impl ReplicaLoader {
         if self.view.term(found) != Some(frame.term) {
             return Err(wrong("its term is another one"));
         }
-        let (index, term, next_offset, crc) = (frame.index, frame.term, frame.next_offset(), frame.crc);
+        let index = frame.index;
+        let term = frame.term;
+        let next_offset = frame.next_offset();
+        let crc = frame.crc;
         let point = LogPoint { index, term, next_offset, crc };
         if found == self.restored.last.index && point != self.restored.last {
             return Err(wrong("it isn't the last frame that storage told of"));
         }
         if found.previous() == self.state_applied {
-            let (index, next_offset, crc) = (self.state_applied, frame.base_offset, frame.previous_crc);
+            let index = self.state_applied;
+            let next_offset = frame.base_offset;
+            let crc = frame.previous_crc;
             self.state_place = LogPoint { index, term: self.view.term(index).unwrap_or_default(), next_offset, crc };
         }
         if found > self.table_index && found <= self.commit {
@@ -332,7 +339,8 @@ impl ReplicaLoader {
 /// The producer table of a log and the last entry that it includes. The table of a log with a state
 /// machine is empty.
 fn producers(restored: &RestoredReplica, options: &ReplicaOptions) -> Result<(LogIndex, ProducerTable), LoadError> {
-    let (replica, start) = (restored.state.replica, restored.local_start.index);
+    let replica = restored.state.replica;
+    let start = restored.local_start.index;
     let none = ProducerTable::new(options.producers_max);
     if restored.state.log.has_state() {
         // The membership came with a snapshot, and is ahead of the log, as a producer table can be.
@@ -395,7 +403,8 @@ fn restart(
 
 fn check_term_starts(restored: &RestoredReplica) -> Result<(), LoadError> {
     let error = LoadError::TermStarts { replica: restored.state.replica };
-    let (start, last) = (restored.local_start, restored.last);
+    let start = restored.local_start;
+    let last = restored.last;
     let mut before = (start.index, start.term);
     for (number, next) in restored.term_starts.iter().enumerate() {
         // A log that begins in the middle of a term may name that term again.

@@ -136,9 +136,11 @@ impl Snapshot {
             Membership::decode(&wire.membership).map_err(|error| SnapshotError::Encoding(error.to_string()))?;
         let table = ProducerTable::decode(&data.producers, producers_max)
             .map_err(|error| SnapshotError::Encoding(error.to_string()))?;
-        let (index, term) = (wire.index, wire.term);
+        let index = wire.index;
+        let term = wire.term;
         let point = LogPoint { index, term, next_offset: Offset(data.next_offset), crc: data.crc };
-        let (as_of, log_start) = (LogIndex(data.as_of), Offset(data.log_start));
+        let as_of = LogIndex(data.as_of);
+        let log_start = Offset(data.log_start);
         if log_start < point.next_offset && !table.replaces(point) {
             return Err(SnapshotError::Invalid("the log start lies below the place"));
         }
@@ -155,7 +157,8 @@ impl Snapshot {
     /// Decodes the output of [`Snapshot::to_origin`].
     pub(crate) fn from_origin(bytes: &Bytes) -> Result<Snapshot, SnapshotError> {
         let origin = OriginProto::decode(bytes.clone()).map_err(|error| SnapshotError::Encoding(error.to_string()))?;
-        let (index, term) = (LogIndex(origin.index), Term(origin.term));
+        let index = LogIndex(origin.index);
+        let term = Term(origin.term);
         let wire = WireSnapshot { index, term, membership: origin.membership, data: origin.data };
         Snapshot::decode(&wire, limits::PRODUCERS_PER_PARTITION_MAX)
     }

@@ -143,7 +143,8 @@ pub(crate) struct StatePartProto {
 
 impl StatePart {
     pub(crate) fn to_proto(&self) -> StatePartProto {
-        let (total, offset) = (self.total as u64, self.offset as u64);
+        let total = self.total as u64;
+        let offset = self.offset as u64;
         StatePartProto { total, crc: self.crc, offset, bytes: self.bytes.clone() }
     }
 

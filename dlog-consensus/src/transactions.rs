@@ -136,7 +136,7 @@ impl Transactions {
         let aborts = Arc::new(AbortIndex::from_proto(&proto.aborts.unwrap_or_default())?);
         let mut transactions = Transactions { had_any: true, aborts, ..Transactions::default() };
         for OpenProto { producer, epoch, number, first } in proto.open {
-            let producer = ProducerEpoch::checked(producer, epoch).filter(|_| first <= Offset::MAX.0);
+            let producer = if first <= Offset::MAX.0 { ProducerEpoch::checked(producer, epoch) } else { None };
             let producer = producer.ok_or(EntryError::Invalid("an open transaction is out of range"))?;
             transactions.begin(OpenTransaction { producer, number, first: Offset(first) });
         }

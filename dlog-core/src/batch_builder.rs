@@ -159,7 +159,8 @@ impl BatchBuilder {
 /// before. `None` if it wouldn't be smaller, or would exceed the ratio that a producer may send.
 pub fn compress(header: &BatchHeader, batch: &[u8], codec: Codec) -> Option<Bytes> {
     debug_assert_eq!(header.codec(), Codec::None);
-    let (records, mut bytes) = (&batch[BATCH_HEADER_BYTES..], vec![0; BATCH_HEADER_BYTES]);
+    let records = &batch[BATCH_HEADER_BYTES..];
+    let mut bytes = vec![0; BATCH_HEADER_BYTES];
     codec.compress(records, &mut bytes).ok()?;
     if bytes.len() >= batch.len() || records.len() > decompressed_bytes_max(bytes.len() - BATCH_HEADER_BYTES) {
         return None;
@@ -169,8 +170,8 @@ pub fn compress(header: &BatchHeader, batch: &[u8], codec: Codec) -> Option<Byte
 
 /// A batch with this header and another encoding of its records. `bytes` begins with room for the header.
 pub(crate) fn with_body(header: &BatchHeader, codec: Codec, mut bytes: Vec<u8>) -> Bytes {
-    let (batch_length, attributes) =
-        ((bytes.len() - BATCH_LENGTH_END) as u32, Attributes { codec, ..header.attributes });
+    let batch_length = (bytes.len() - BATCH_LENGTH_END) as u32;
+    let attributes = Attributes { codec, ..header.attributes };
     write_header(&mut bytes, BatchHeader { batch_length, attributes, ..*header });
     bytes.shrink_to_fit();
     bytes.into()

@@ -21,7 +21,9 @@ pub fn from_offset(batch: &Bytes, from: Offset) -> Result<Vec<(BatchHeader, Byte
         let bytes = stamp(&builder.build()?, base, header.term().unwrap_or(Term::ZERO), append_time);
         Ok((BatchHeader::decode(&bytes)?, bytes))
     };
-    let (mut batches, mut builder, mut base) = (Vec::new(), BatchBuilder::new(header.codec()), from);
+    let mut batches = Vec::new();
+    let mut builder = BatchBuilder::new(header.codec());
+    let mut base = from;
     for found in records {
         let found = found?;
         if builder.estimated_bytes_with(&found.record) > STANDARD_BATCH_BYTES_MAX

@@ -102,7 +102,8 @@ pub(crate) fn check_each(
             &decompressed[..]
         }
     };
-    let (mut at, mut greatest) = (0, TimestampMs(i64::MIN));
+    let mut at = 0;
+    let mut greatest = TimestampMs(i64::MIN);
     for number in 0..header.record_count {
         let (span, timestamp) = next_span(header, records, &mut at, number, Rules::Admission(class))?;
         on_key(span.key().and_then(|key| records.get(key)));

@@ -73,8 +73,11 @@ impl SplitBatch {
         leaves_out_large: bool,
     ) -> Result<SplitBatch, BatchError> {
         let records = decode_records(batch)?;
-        let (header, bytes) = (*records.header(), records.bytes().clone());
-        let (mut spans, mut at, mut before) = (Vec::new(), 0, -1);
+        let header = *records.header();
+        let bytes = records.bytes().clone();
+        let mut spans = Vec::new();
+        let mut at = 0;
+        let mut before = -1;
         for number in 0..header.record_count {
             let wrong = |error| BatchError::Record { number, error };
             let span = RecordSpan::parse(&bytes, &mut at, Rules::Stored).map_err(wrong)?;
@@ -104,7 +107,8 @@ impl SplitBatch {
     /// The records for which `stays` holds, as batches in the order of offsets. A batch that
     /// loses nothing should be kept as it is instead.
     pub fn runs(&self, stays: impl Fn(Offset) -> bool) -> Vec<(BatchHeader, Bytes)> {
-        let (mut runs, mut rest) = (Vec::new(), &self.spans[..]);
+        let mut runs = Vec::new();
+        let mut rest = &self.spans[..];
         while let Some(first) = rest.iter().position(|span| stays(self.offset_of(span))) {
             rest = &rest[first..];
             let (run, after) = rest.split_at(run_length(rest, RUN_BYTES_MAX, |span| stays(self.offset_of(span))));
@@ -152,14 +156,15 @@ impl Source<'_> {
     /// At least the bytes of a record's key, value and headers in a run.
     pub(crate) fn content_bytes(&self, span: &RecordSpan) -> usize {
         // A length has at most 10 digits.
-        let omitted = span.value().filter(|_| self.omits_values);
+        let omitted = if self.omits_values { span.value() } else { None };
         omitted.map_or(span.content().len(), |value| span.content().len() - value.len() + 10)
     }
 
     /// Whether a record can have a batch of its own. That batch must stay in this one's class, or an
     /// older node or client couldn't read it.
     pub(crate) fn fits_alone(&self, span: &RecordSpan) -> bool {
-        let (class, bytes) = (SizeClass::of(self.header.total_bytes()), self.content_bytes(span));
+        let class = SizeClass::of(self.header.total_bytes());
+        let bytes = self.content_bytes(span);
         let fits_compressed = || self.assemble(std::slice::from_ref(span)).1.len() <= class.batch_bytes_max();
         bytes <= class.content_bytes_max() || (bytes <= SizeClass::Large.content_bytes_max() && fits_compressed())
     }
@@ -173,7 +178,8 @@ impl Source<'_> {
 
     /// The same without limits: an earlier version may have stored a record that exceeds them.
     fn assemble(&self, run: &[RecordSpan]) -> (BatchHeader, Bytes) {
-        let (old, first) = (self.header, &run[0]);
+        let old = self.header;
+        let first = &run[0];
         let (codec, mut bytes) = self.encode(run);
         let time = |span: &RecordSpan| TimestampMs(old.base_timestamp.0.wrapping_add(span.timestamp_delta));
         let advance =
@@ -199,10 +205,14 @@ impl Source<'_> {
 
     /// The run's records behind room for a header, and their codec.
     fn encode(&self, run: &[RecordSpan]) -> (Codec, Vec<u8>) {
-        let (mut plain, mut replaced) = (vec![0; BATCH_HEADER_BYTES], Vec::new());
+        let mut plain = vec![0; BATCH_HEADER_BYTES];
+        let mut replaced = Vec::new();
         for (number, span) in (0..).zip(run) {
-            let (delta, mut content) = (span.timestamp_delta - run[0].timestamp_delta, &self.bytes[span.content()]);
-            if let Some(value) = span.value().filter(|_| self.omits_values) {
+            let delta = span.timestamp_delta - run[0].timestamp_delta;
+            let mut content = &self.bytes[span.content()];
+            if let Some(value) = span.value()
+                && self.omits_values
+            {
                 replaced.clear();
                 span.write_with_value(self.bytes, value.len().to_string().as_bytes(), &mut replaced);
                 content = &replaced;

@@ -11,12 +11,13 @@ use std::io::{self, Read};
 pub fn timestamps<'a>(header: &BatchHeader, batch: &'a [u8]) -> impl Iterator<Item = (Offset, TimestampMs)> + use<'a> {
     let header = *header;
     let is_append_time = header.timestamp_type() == TimestampType::Append;
-    let body = batch.get(BATCH_HEADER_BYTES..).filter(|_| !is_append_time);
+    let body = if is_append_time { None } else { batch.get(BATCH_HEADER_BYTES..) };
     let mut records = body.and_then(|body| header.codec().reader(body, STORED_DECOMPRESSED_BYTES_MAX).ok());
     let times = (0..header.record_count).map_while(move |number| {
-        let time = match is_append_time {
-            true => header.max_timestamp,
-            false => TimestampMs(header.base_timestamp.0.checked_add(next_delta(records.as_mut()?)?)?),
+        let time = if is_append_time {
+            header.max_timestamp
+        } else {
+            TimestampMs(header.base_timestamp.0.checked_add(next_delta(records.as_mut()?)?)?)
         };
         Some((header.base_offset.plus(u64::from(number)), time))
     });

@@ -201,7 +201,8 @@ impl Codec {
     /// Reads to the end, or until the output exceeds `max` bytes.
     fn read_bounded(self, decoder: &mut impl Read, expected: usize, max: usize) -> Result<Vec<u8>, CodecError> {
         // One byte more shows whether the output ends there.
-        let (mut output, mut room) = (Vec::new(), expected.min(max) + 1);
+        let mut output = Vec::new();
+        let mut room = expected.min(max) + 1;
         loop {
             output.reserve_exact(room);
             let read = decoder.take(room as u64).read_to_end(&mut output).map_err(|error| self.damaged(&error))?;

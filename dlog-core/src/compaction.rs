@@ -144,7 +144,9 @@ impl CompactionState {
     /// If a value is missing or out of range.
     pub fn from_protos(finished: Option<CopiesProto>, open: Option<CopiesProto>) -> Result<Self, EntryError> {
         let copies = |proto: &CopiesProto| {
-            let (pass, first, last) = (PassProto::checked(proto.pass)?, LogIndex(proto.first), LogIndex(proto.last));
+            let pass = PassProto::checked(proto.pass)?;
+            let first = LogIndex(proto.first);
+            let last = LogIndex(proto.last);
             let is_in_order = pass.keep_from <= first && first <= last && last < LogIndex::MAX;
             let copies = Copies { pass, first, last, bytes: proto.bytes };
             is_in_order.then_some(copies).ok_or(EntryError::Invalid("the entries of a pass are not in order"))

@@ -51,7 +51,7 @@ pub fn source(settings: &BTreeMap<String, String>) -> Option<&str> {
 
 /// The source of a mirror that isn't promoted.
 pub fn active_source(settings: &BTreeMap<String, String>) -> Option<&str> {
-    source(settings).filter(|_| settings.get(PROMOTED).is_none_or(|promoted| promoted != "true"))
+    if settings.get(PROMOTED).is_none_or(|promoted| promoted != "true") { source(settings) } else { None }
 }
 
 /// The names in a value of [`OWN`].
@@ -98,7 +98,9 @@ pub struct Backlog {
 impl Backlog {
     /// The batches of the next call, and the end after it; `None` if nothing is left.
     pub fn next_call(&self) -> Option<(Vec<Bytes>, Offset)> {
-        let (mut batches, mut bytes, mut end) = (Vec::new(), 0, self.end);
+        let mut batches = Vec::new();
+        let mut bytes = 0;
+        let mut end = self.end;
         for (header, batch) in &self.batches {
             bytes += batch.len();
             if batches.len() == BATCHES_MAX || (bytes > STANDARD_BATCH_BYTES_MAX && !batches.is_empty()) {

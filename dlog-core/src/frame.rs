@@ -264,12 +264,12 @@ fn crc_of(log: LogId, kind: FrameKind, header: &[u8; FRAME_HEADER_BYTES], payloa
     let mut covered = Covered([0; COVERED_BYTES]);
     covered.0[..8].copy_from_slice(&log.0.to_le_bytes());
     covered.0[8..COVERED_BEFORE_PAYLOAD].copy_from_slice(&header[..40]);
-    match payload.first_chunk::<FRAME_COVERED_BATCH_BYTES>().filter(|_| kind == FrameKind::Records) {
-        Some(batch) => {
+    match payload.first_chunk::<FRAME_COVERED_BATCH_BYTES>() {
+        Some(batch) if kind == FrameKind::Records => {
             covered.0[COVERED_BEFORE_PAYLOAD..].copy_from_slice(batch);
             crc32c::crc32c(&covered.0)
         }
-        None => {
+        _ => {
             let crc = crc32c::crc32c(&covered.0[..COVERED_BEFORE_PAYLOAD]);
             crc32c::crc32c_append(crc, payload)
         }
@@ -322,7 +322,9 @@ impl FrameHeader {
         if fixed[5..8] != [0, 0, 0] {
             return Err(FrameError::Reserved);
         }
-        let (index, base_offset, record_count) = (LogIndex(u64_at(16)), Offset(u64_at(24)), u32_at(32));
+        let index = LogIndex(u64_at(16));
+        let base_offset = Offset(u64_at(24));
+        let record_count = u32_at(32);
         let end = base_offset.0.checked_add(u64::from(record_count));
         if index >= LogIndex::MAX || end.is_none_or(|end| end > Offset::MAX.0) {
             return Err(FrameError::Range { index, base_offset });
@@ -347,10 +349,12 @@ impl FrameHeader {
     /// the header says.
     #[inline]
     pub fn check(self, log: LogId, frame: &[u8]) -> Result<(), FrameError> {
-        let (needed, have) = (self.encoded_bytes(), frame.len());
-        let Some((header, payload)) = frame.split_first_chunk().filter(|_| needed == have) else {
+        let needed = self.encoded_bytes();
+        let have = frame.len();
+        if needed != have {
             return Err(FrameError::Short { needed, have });
-        };
+        }
+        let (header, payload) = frame.split_first_chunk().ok_or(FrameError::Short { needed, have })?;
         let found = crc_of(log, self.kind, header, payload);
         if found != self.crc {
             return Err(FrameError::Checksum { found, stored: self.crc });

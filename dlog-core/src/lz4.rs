@@ -53,7 +53,8 @@ pub(crate) fn has_linked_blocks(input: &[u8]) -> bool {
 
 /// The content of one frame, at most `max` bytes.
 pub(crate) fn decompress(input: &[u8], max: usize) -> Result<Vec<u8>, CodecError> {
-    let (mut frame, mut output) = (Frame::open(input)?, Vec::new());
+    let mut frame = Frame::open(input)?;
+    let mut output = Vec::new();
     while let Some(block) = frame.next_block()? {
         verify(block.bytes, block.checksum)?;
         if !block.is_stored {

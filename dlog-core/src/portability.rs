@@ -53,7 +53,8 @@ pub fn made_portable(
     class: SizeClass,
     memory_max: usize,
 ) -> Result<Option<Bytes>, BatchError> {
-    let (codec, body) = (header.codec(), &batch[BATCH_HEADER_BYTES..]);
+    let codec = header.codec();
+    let body = &batch[BATCH_HEADER_BYTES..];
     if !may_be_unportable(header, batch) {
         return Ok(None);
     }

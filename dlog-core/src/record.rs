@@ -293,7 +293,8 @@ impl RecordSpan {
 
     /// The name and the value of each header. `bytes` must be the bytes that were parsed.
     pub(crate) fn headers<'a>(&self, bytes: &'a [u8]) -> impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)> + Clone {
-        let (body, mut at) = (&bytes[..self.headers.end], self.headers.start);
+        let body = &bytes[..self.headers.end];
+        let mut at = self.headers.start;
         (0..self.header_count).map(move |_| {
             let (key, value) = read_header(body, &mut at, Rules::Stored).expect("parse has read the same bytes");
             (key, value.map(|value| &body[value]))
@@ -317,7 +318,8 @@ impl RecordSpan {
     pub(crate) fn record(&self, bytes: &Bytes, timestamp: TimestampMs) -> Record {
         let share = |range: &Range<usize>| bytes.slice(range.clone());
         let mut headers = Vec::with_capacity(self.header_count);
-        let (body, mut at) = (&bytes[..self.headers.end], self.headers.start);
+        let body = &bytes[..self.headers.end];
+        let mut at = self.headers.start;
         for _ in 0..self.header_count {
             let (key, value) = read_header(body, &mut at, Rules::Stored).expect("parse has read the same bytes");
             headers.push(Header { key: String::from_utf8_lossy(key).into_owned(), value: value.as_ref().map(share) });

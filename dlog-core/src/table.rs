@@ -90,8 +90,9 @@ impl KeyRule {
             Partitioner::Crc32 => "librdkafka's default",
             Partitioner::Fnv1a => "sarama's default",
         };
-        let (name, right, wrong) =
-            (self.partitioner.name(), self.partitioner.partition(key, self.partitions), self.partition);
+        let name = self.partitioner.name();
+        let right = self.partitioner.partition(key, self.partitions);
+        let wrong = self.partition;
         Err(format!("the key belongs to partition {right}, not {wrong}: the table's partitioner is {name} ({advice})"))
     }
 

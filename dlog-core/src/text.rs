@@ -77,9 +77,10 @@ pub fn flag(name: &str, value: &str) -> String {
 /// with `-`, all operands go to the end, after `--`.
 pub fn command(start: &str, operands: &[impl AsRef<str>], flags: &str) -> String {
     let quoted = Vec::from_iter(operands.iter().map(|operand| quote(operand.as_ref()))).join(" ");
-    let mut parts = match operands.iter().any(|operand| operand.as_ref().starts_with('-')) {
-        true => vec![start, flags, "--", &quoted],
-        false => vec![start, &quoted, flags],
+    let mut parts = if operands.iter().any(|operand| operand.as_ref().starts_with('-')) {
+        vec![start, flags, "--", &quoted]
+    } else {
+        vec![start, &quoted, flags]
     };
     parts.retain(|part| !part.is_empty());
     parts.join(" ")

@@ -35,7 +35,8 @@ impl Point {
 
     /// `None` if a number is out of range.
     pub fn checked(index: u64, next_offset: u64, crc: u32) -> Option<Point> {
-        let (index, next_offset) = (LogIndex(index), Offset(next_offset));
+        let index = LogIndex(index);
+        let next_offset = Offset(next_offset);
         (index < LogIndex::MAX && next_offset <= Offset::MAX).then_some(Point { index, next_offset, crc })
     }
 }
@@ -75,7 +76,8 @@ impl Entry {
     /// If no leader writes these bytes.
     pub fn decode(bytes: &[u8]) -> Result<Entry, EntryError> {
         let proto = EntryProto::decode(bytes).map_err(|error| EntryError::Encoding(error.to_string()))?;
-        let (from, to) = (PointProto::checked(proto.from)?, PointProto::checked(proto.to)?);
+        let from = PointProto::checked(proto.from)?;
+        let to = PointProto::checked(proto.to)?;
         if !from.leads_to(to) {
             return Err(EntryError::Invalid("the tiered frames end before they begin"));
         }
@@ -93,9 +95,10 @@ impl Entry {
     /// # Errors
     /// If it speaks of frames that aren't before it.
     pub fn check_place(&self, index: LogIndex, next_offset: Offset) -> Result<(), EntryError> {
-        match [self.to, self.floor].iter().all(|point| point.index < index && point.next_offset <= next_offset) {
-            true => Ok(()),
-            false => Err(EntryError::Invalid("the tiered frames are not before their entry")),
+        if [self.to, self.floor].iter().all(|point| point.index < index && point.next_offset <= next_offset) {
+            Ok(())
+        } else {
+            Err(EntryError::Invalid("the tiered frames are not before their entry"))
         }
     }
 }
@@ -162,7 +165,8 @@ impl TierState {
     /// If the invariant doesn't hold.
     pub fn from_proto(proto: Option<TierStateProto>) -> Result<TierState, EntryError> {
         let Some(proto) = proto else { return Ok(TierState::default()) };
-        let (end, floor) = (PointProto::checked(proto.end)?, PointProto::checked(proto.floor)?);
+        let end = PointProto::checked(proto.end)?;
+        let floor = PointProto::checked(proto.floor)?;
         let as_of = LogIndex(proto.as_of);
         if !floor.leads_to(end) || end.index >= as_of {
             return Err(EntryError::Invalid("the floor, the tiered end and their entry are not in order"));

@@ -22,7 +22,8 @@ pub const COUNT_MAX: u32 = 100_000;
 /// The node must not exceed [`NODE_MAX`], and the position must be below [`PER_NODE`].
 pub fn at_position(node: NodeId, position: u64) -> i64 {
     debug_assert!(node <= NODE_MAX && position < PER_NODE);
-    let (milliseconds, sequence) = (position / PER_MILLISECOND, position % PER_MILLISECOND);
+    let milliseconds = position / PER_MILLISECOND;
+    let sequence = position % PER_MILLISECOND;
     (milliseconds << (NODE_BITS + SEQUENCE_BITS) | u64::from(node.0) << SEQUENCE_BITS | sequence) as i64
 }
 

@@ -23,7 +23,9 @@ pub fn duration(text: &str) -> Result<Duration, String> {
     if let Ok(seconds) = text.parse::<f64>() {
         return Duration::try_from_secs_f64(seconds).map_err(|_| allowed());
     }
-    let (mut rest, mut total, mut larger) = (text.trim_end(), Duration::ZERO, f64::INFINITY);
+    let mut rest = text.trim_end();
+    let mut total = Duration::ZERO;
+    let mut larger = f64::INFINITY;
     while !rest.is_empty() {
         let (number, tail) = split(rest);
         let (unit, next) = tail.split_at(tail.find(|c: char| !c.is_alphabetic()).unwrap_or(tail.len()));
@@ -39,7 +41,10 @@ pub fn duration(text: &str) -> Result<Duration, String> {
         };
         let part = number.parse::<f64>().ok().and_then(|count| Duration::try_from_secs_f64(count * seconds).ok());
         // Each unit must be smaller than the one before: 30s1m is a typo.
-        total = part.filter(|_| seconds < larger).and_then(|part| total.checked_add(part)).ok_or_else(allowed)?;
+        if seconds >= larger {
+            return Err(allowed());
+        }
+        total = part.and_then(|part| total.checked_add(part)).ok_or_else(allowed)?;
         (rest, larger) = (next.trim_start(), seconds);
     }
     if larger.is_finite() { Ok(total) } else { Err(allowed()) }

@@ -114,7 +114,8 @@ impl FromStr for Bearer {
     type Err = NotAToken;
 
     fn from_str(text: &str) -> Result<Bearer, NotAToken> {
-        let (text, is_allowed) = (text.trim(), |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
+        let text = text.trim();
+        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
         match text.parse() {
             Err(NotAToken::Other) if text.split('.').count() == 3 && text.bytes().all(is_allowed) => {
                 Ok(Bearer::Jwt(Jwt(text.into())))

@@ -34,7 +34,8 @@ impl v1::ConsumeRequest {
 fn to_message(condition: &Condition) -> Option<v1::Condition> {
     condition.check_size().ok()?;
     let (_, test) = TESTS.into_iter().find(|(test, _)| *test == condition.test())?;
-    let (name, operand) = (condition.name().to_owned(), Bytes::copy_from_slice(condition.operand()));
+    let name = condition.name().to_owned();
+    let operand = Bytes::copy_from_slice(condition.operand());
     Some(v1::Condition { test: test.into(), name, operand })
 }
 

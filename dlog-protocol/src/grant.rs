@@ -6,7 +6,8 @@ use dlog_core::grant::Grant;
 /// Unknown operations and resources become `Unspecified`, which the cluster rejects.
 impl From<&v1::Grant> for Grant {
     fn from(message: &v1::Grant) -> Grant {
-        let (operation, resource) = (message.operation.try_into(), message.resource.try_into());
+        let operation = message.operation.try_into();
+        let resource = message.resource.try_into();
         Grant::new(&message.user, operation.unwrap_or_default(), resource.unwrap_or_default(), &message.pattern)
     }
 }

@@ -77,7 +77,8 @@ pub fn trouble_of(address: &str) -> Option<String> {
 }
 
 async fn connect_to_any(addresses: &[SocketAddr]) -> io::Result<TcpStream> {
-    let (mut left, mut tries) = (addresses.iter(), JoinSet::new());
+    let mut left = addresses.iter();
+    let mut tries = JoinSet::new();
     let mut last = io::Error::other("the name has no address");
     loop {
         tries.extend(left.next().map(|address| TcpStream::connect(*address)));
@@ -136,9 +137,10 @@ impl Names {
         };
         let _ = timeout(patience, state.wait_for(|state| state.running_since.is_none())).await;
         let state = state.borrow();
-        match state.addresses.is_empty() {
-            true => Err(io::Error::other(state.error.as_deref().unwrap_or("the name has no address"))),
-            false => Ok(state.addresses.clone()),
+        if state.addresses.is_empty() {
+            Err(io::Error::other(state.error.as_deref().unwrap_or("the name has no address")))
+        } else {
+            Ok(state.addresses.clone())
         }
     }
 
@@ -166,7 +168,9 @@ impl Names {
             (state.running_since, state.took) = (None, began.elapsed());
             state.error = found.map(|addresses| state.addresses = addresses).err().map(|error| error.to_string());
         };
-        let (resolver, host, shared) = (Arc::clone(&self.resolver), host.to_owned(), state.clone());
+        let resolver = Arc::clone(&self.resolver);
+        let host = host.to_owned();
+        let shared = state.clone();
         let look_up = move || {
             let found = resolver(&host);
             shared.send_modify(|state| end(state, found));

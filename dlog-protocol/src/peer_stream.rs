@@ -167,7 +167,8 @@ pub struct MessageReader<R> {
 impl<R: AsyncRead + Unpin> MessageReader<R> {
     /// Use it after the preface of the connection.
     pub fn new(stream: R) -> MessageReader<R> {
-        let (silence_max, silence) = (SILENCE_MAX, Box::pin(sleep(SILENCE_MAX)));
+        let silence_max = SILENCE_MAX;
+        let silence = Box::pin(sleep(SILENCE_MAX));
         MessageReader { stream, buffer: BytesMut::new(), is_for_one: false, silence_max, silence, count: 0 }
     }
 

@@ -155,12 +155,10 @@ impl TlsClient {
         match TlsConnector::from(Arc::clone(&self.config)).connect(name, stream).await {
             Ok(stream) => {
                 let wire = Wire::Tls(Box::new(stream.into()));
-                match wire.chain().is_some_and(|chain| chain.is_among(&self.revoked)) {
-                    true => Err(io::Error::new(
-                        io::ErrorKind::InvalidData,
-                        format!("the certificate of {address} is revoked"),
-                    )),
-                    false => Ok(wire),
+                if wire.chain().is_some_and(|chain| chain.is_among(&self.revoked)) {
+                    Err(io::Error::new(io::ErrorKind::InvalidData, format!("the certificate of {address} is revoked")))
+                } else {
+                    Ok(wire)
                 }
             }
             Err(error) if self.falls_back && knows_no_tls(&error) => {
@@ -256,7 +254,8 @@ impl Service<Uri> for Connector {
     }
 
     fn call(&mut self, uri: Uri) -> Self::Future {
-        let (tls, accept_timeout) = (self.tls.clone(), self.accept_timeout);
+        let tls = self.tls.clone();
+        let accept_timeout = self.accept_timeout;
         Box::pin(async move {
             let address = format!("{}:{}", uri.host().unwrap_or_default(), uri.port_u16().unwrap_or(80));
             open(&address, tls.as_ref(), accept_timeout).await.map(TokioIo::new)

@@ -117,9 +117,10 @@ impl FromStr for Token {
             return Err(NotAToken::Length(text.len()));
         }
         let is_plain = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
-        match is_plain && text.ends_with(&checksum(&text[..TOKEN_BYTES - CHECKSUM_BYTES])) {
-            true => Ok(Token(text.into())),
-            false => Err(NotAToken::Checksum),
+        if is_plain && text.ends_with(&checksum(&text[..TOKEN_BYTES - CHECKSUM_BYTES])) {
+            Ok(Token(text.into()))
+        } else {
+            Err(NotAToken::Checksum)
         }
     }
 }

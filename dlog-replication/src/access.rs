@@ -267,7 +267,8 @@ impl AccessKey {
             (b"revoked", fingerprint) => AccessKey::Revoked(fingerprint.try_into().ok()?),
             (b"grant", rest) => {
                 let (user, [resource, operation, is_prefix @ (0 | 1), name @ ..]) = split(rest)? else { return None };
-                let (resource, operation) = (i32::from(*resource), i32::from(*operation));
+                let resource = i32::from(*resource);
+                let operation = i32::from(*operation);
                 AccessKey::Grant(Grant {
                     user: name_of(user)?,
                     operation,

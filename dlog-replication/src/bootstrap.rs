@@ -52,9 +52,10 @@ pub struct NodeNameError {
 pub fn check_node_name(name: &str) -> Result<(), NodeNameError> {
     let allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
     let possible = (1..=NODE_NAME_BYTES_MAX).contains(&name.len()) && name != "." && name != "..";
-    match possible && name.bytes().all(allowed) {
-        true => Ok(()),
-        false => Err(NodeNameError { name: name[..name.floor_char_boundary(64)].to_owned() }),
+    if possible && name.bytes().all(allowed) {
+        Ok(())
+    } else {
+        Err(NodeNameError { name: name[..name.floor_char_boundary(64)].to_owned() })
     }
 }
 
@@ -169,7 +170,8 @@ impl BootstrapSet {
             name: member.name,
             directory: member.directory.to_vec(),
         };
-        let (cluster, members) = (self.cluster_id().to_vec(), self.members().map(member).collect());
+        let cluster = self.cluster_id().to_vec();
+        let members = self.members().map(member).collect();
         FoundCluster { cluster, members, level: LEVEL, closed: false }
     }
 }

@@ -148,7 +148,9 @@ impl Catalogue {
             Ok(outcome) => outcome,
             Err(rejection) => CommandOutcome::Rejected(rejection),
         };
-        if let Some(entry) = command.audit.filter(|_| !changes.is_empty() || outcome == CommandOutcome::ChangeNoted) {
+        if let Some(entry) = command.audit
+            && (!changes.is_empty() || outcome == CommandOutcome::ChangeNoted)
+        {
             self.audit.insert(index, entry, &mut changes);
         }
         self.requests.insert(index, command.id, outcome.clone(), &mut changes);
@@ -197,13 +199,15 @@ impl Catalogue {
             CommandBody::AddPartitions(add) => self.add_partitions(index, add, changes),
             CommandBody::AlterTopic(alter) => self.alter_topic(alter, changes),
             CommandBody::AllocateProducerIds(allocate) => {
-                let seed = self.cluster.filter(|_| self.level >= LEVEL_OF_RANDOM_PRODUCERS);
+                let seed = if self.level >= LEVEL_OF_RANDOM_PRODUCERS { self.cluster } else { None };
                 self.ids.allocate_producers(allocate, seed, changes)
             }
             CommandBody::PreferLeader(prefer) => self.topics.prefer(prefer, changes),
             CommandBody::SetReplicas(set) => self.arrange(index, set, Arranger::Operator, changes),
             CommandBody::Rearrange(set) => {
-                let (topic, partition, intent) = (set.topic, set.partition, set.intent);
+                let topic = set.topic;
+                let partition = set.partition;
+                let intent = set.intent;
                 let set = SetReplicas { topic, partition, nodes: set.nodes.clone(), intent };
                 self.arrange(index, &set, Arranger::Planner, changes)
             }

@@ -474,7 +474,8 @@ impl Command {
 
     /// The bytes that group 0 replicates.
     pub fn encode(&self) -> Bytes {
-        let (id_high, id_low) = ((self.id.0 >> 64) as u64, self.id.0 as u64);
+        let id_high = (self.id.0 >> 64) as u64;
+        let id_low = self.id.0 as u64;
         Bytes::from(
             Envelope { id_high, id_low, audit: self.audit.clone(), body: Some(self.body.clone()) }.encode_to_vec(),
         )

@@ -119,7 +119,8 @@ pub struct CatalogueLag {
 impl CatalogueLag {
     /// Returns whether the node is behind.
     pub fn update(&mut self, connectivity: &Connectivity, now: MonotonicTime) -> bool {
-        let (own, newest) = (connectivity.own.catalogue, connectivity.newest_catalogue());
+        let own = connectivity.own.catalogue;
+        let newest = connectivity.newest_catalogue();
         // A node that follows a stream of changes lacks one at most looks, but never the same.
         let earlier = self.lacks.filter(|(index, _)| own < *index);
         self.lacks = (own < newest).then(|| earlier.unwrap_or((newest, now)));

@@ -251,9 +251,10 @@ fn check_node(info: &NodeInfo, report: Option<&NodeReport>, reasons: &mut Reason
             reasons.add(Reason::new("node_joining", name, detail, next));
             return;
         }
-        let detail = match info.is_registered() {
-            true => format!("the node does not answer at {}", info.peer_address),
-            false => "the node is part of the cluster but has never registered".to_owned(),
+        let detail = if info.is_registered() {
+            format!("the node does not answer at {}", info.peer_address)
+        } else {
+            "the node is part of the cluster but has never registered".to_owned()
         };
         let named = text::flag("--name", name);
         let next = format!(
@@ -318,11 +319,10 @@ fn without_quorum(catalogue: &Catalogue, reports: &BTreeMap<NodeId, NodeReport>,
     if !voters.is_empty() {
         detail += &format!("; {up} of its {} voters answer", voters.len());
     }
-    let next = match down.is_empty() || up >= majority(voters.len()) {
-        true => {
-            "wait for an election (dlog cluster health --wait); if it persists, check the logs of its nodes".to_owned()
-        }
-        false => format!("start {} again, or repair the network: a majority of the voters must be up", down.join(", ")),
+    let next = if down.is_empty() || up >= majority(voters.len()) {
+        "wait for an election (dlog cluster health --wait); if it persists, check the logs of its nodes".to_owned()
+    } else {
+        format!("start {} again, or repair the network: a majority of the voters must be up", down.join(", "))
     };
     Reason::new("metadata_without_leader", subject, detail, next)
 }

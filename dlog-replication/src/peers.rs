@@ -173,7 +173,9 @@ impl PeerTable {
             return Err(PeerRefused::Directory(name.clone()));
         }
         let Some(known) = self.peers.get(node) else { return Ok(true) };
-        let (node, number, seen) = (*node, boot.number, known.boot.number);
+        let node = *node;
+        let number = boot.number;
+        let seen = known.boot.number;
         match number.cmp(&seen) {
             Ordering::Equal if *boot == known.boot => Ok(false),
             Ordering::Less | Ordering::Equal if mutants::is(Mutant::StaleBootAccepted) => Ok(false),
@@ -249,7 +251,7 @@ fn refusal_of_later(known: &PeerStarts, peer: &PeerIdentity) -> Option<PeerRefus
     if follows(known.boot) == Some(false) {
         return Some(other_line);
     }
-    let lost = lost(known, peer).filter(|_| !mutants::is(Mutant::RecoveredLessAccepted));
+    let lost = if mutants::is(Mutant::RecoveredLessAccepted) { None } else { lost(known, peer) };
     lost.or((known.barred.and_then(follows) == Some(true)).then_some(other_line))
 }
 
@@ -257,9 +259,11 @@ fn refusal_of_later(known: &PeerStarts, peer: &PeerIdentity) -> Option<PeerRefus
 /// without any recovered groups comes from an older version of dlog and isn't checked. Otherwise a
 /// missing shard counts as having recovered nothing.
 fn lost(known: &PeerStarts, peer: &PeerIdentity) -> Option<PeerRefused> {
+    if peer.recovered.is_empty() {
+        return None;
+    }
     let recovered = |shard| peer.recovered.get(shard).copied().unwrap_or_default();
-    let mut synced = known.synced.iter().filter(|_| !peer.recovered.is_empty());
-    let (&shard, &told) = synced.find(|(shard, told)| recovered(shard) < **told)?;
+    let (&shard, &told) = known.synced.iter().find(|(shard, told)| recovered(shard) < **told)?;
     Some(PeerRefused::RecoveredLess { node: peer.node, shard, recovered: recovered(&shard), told })
 }
 

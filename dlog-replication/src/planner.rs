@@ -168,14 +168,13 @@ impl<'a> Planner<'a> {
         let stay = partition.intended.iter().filter(|replica| **replica != leaver).map(|replica| replica.node());
         let nodes: Vec<NodeId> = stay.chain([destination]).collect();
         let led = partition.preferred.node();
-        let leader = match partition.preferred == leaver {
-            false => led,
-            true => {
-                let may_lead = |node: &&NodeId| self.catalogue.may_lead(**node);
-                // Among nodes with equally few leaderships, choose the new one.
-                let least = nodes.iter().rev().filter(may_lead).min_by_key(|node| self.load.leaderships(**node));
-                least.copied().unwrap_or(nodes[0])
-            }
+        let leader = if partition.preferred == leaver {
+            let may_lead = |node: &&NodeId| self.catalogue.may_lead(**node);
+            // Among nodes with equally few leaderships, choose the new one.
+            let least = nodes.iter().rev().filter(may_lead).min_by_key(|node| self.load.leaderships(**node));
+            least.copied().unwrap_or(nodes[0])
+        } else {
+            led
         };
         self.load.exchange(leaver.node(), destination);
         self.under_way += usize::from(partition.is_confirmed());

@@ -174,7 +174,7 @@ fn is_out_of_use(catalogue: &Catalogue, local: &LocalReplica) -> bool {
     let deleted = catalogue.deleted_at(local.log).is_some_and(|at| at > local.intent);
     // Only the confirmation of the newest intent removes a holder, and replica ids are never
     // reused.
-    let partition = catalogue.partition_of_log(local.log).filter(|_| catalogue.applied() > local.intent);
+    let partition = if catalogue.applied() > local.intent { catalogue.partition_of_log(local.log) } else { None };
     if mutants::is(Mutant::DeletedOnIntent) {
         return deleted || partition.is_some_and(|known| !known.intended.contains(&local.replica));
     }

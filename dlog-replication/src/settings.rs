@@ -241,7 +241,7 @@ impl TopicSettings {
     /// Bytes of segments that are kept for each partition; the oldest are deleted first. `None`:
     /// all are kept. It has no effect if the policy doesn't delete, or if new records are discarded.
     pub fn retention_bytes(&self) -> Option<u64> {
-        self.size_limit().filter(|_| !self.discards_new() && !self.is_suspended("retention.bytes"))
+        if !self.discards_new() && !self.is_suspended("retention.bytes") { self.size_limit() } else { None }
     }
 
     /// A partition that holds this many bytes refuses records; `None`: it never does.
@@ -255,18 +255,18 @@ impl TopicSettings {
 
     /// `retention.bytes`, if the policy deletes.
     pub fn size_limit(&self) -> Option<u64> {
-        self.limit("retention.bytes").filter(|_| self.cleanup_policy().deletes())
+        if self.cleanup_policy().deletes() { self.limit("retention.bytes") } else { None }
     }
 
     /// A segment is deleted when its newest record is older than this, in milliseconds; `None`:
     /// never. As with [`retention_bytes`](Self::retention_bytes), the policy must delete.
     pub fn retention_ms(&self) -> Option<u64> {
-        self.age_limit().filter(|_| !self.is_suspended("retention.ms"))
+        if self.is_suspended("retention.ms") { None } else { self.age_limit() }
     }
 
     /// `retention.ms`, if the policy deletes.
     pub fn age_limit(&self) -> Option<u64> {
-        self.limit("retention.ms").filter(|_| self.cleanup_policy().deletes())
+        if self.cleanup_policy().deletes() { self.limit("retention.ms") } else { None }
     }
 
     /// How long compaction keeps a tombstone, in milliseconds.
@@ -306,7 +306,7 @@ impl TopicSettings {
         let (ms, bytes) = if self.mirrors().is_some() {
             (before.retention_ms(), before.retention_bytes())
         } else {
-            (before.age_limit(), before.size_limit().filter(|_| !before.discards_new()))
+            (before.age_limit(), if before.discards_new() { None } else { before.size_limit() })
         };
         is_lower(self.retention_ms(), ms) || is_lower(self.retention_bytes(), bytes)
     }

@@ -75,7 +75,10 @@ fn step(now: &BTreeSet<NodeId>, count: usize, observed: &Observed, catalogue: &C
     }
     // Spread the voters better, but only while all of them are in sync, because the cluster
     // tolerates fewer failures during a change.
-    let best = best.filter(|_| now.is_subset(&observed.fit))?;
+    let best = best?;
+    if !now.is_subset(&observed.fit) {
+        return None;
+    }
     let goes = now.iter().copied().max_by_key(|node| (beside(&racks, *node, now), *node))?;
     let is_better = beside(&racks, best, now) < beside(&racks, goes, now);
     // Until the upgrade is finished, only a rack without a voter gets one.

@@ -233,7 +233,8 @@ impl Checkpoint {
         }
         let mut tombstones = BTreeMap::new();
         for _ in 0..take_u32(body)? {
-            let (replica, until) = (ReplicaId(take_u64(body)?), LogIndex(take_u64(body)?));
+            let replica = ReplicaId(take_u64(body)?);
+            let until = LogIndex(take_u64(body)?);
             let kind = match take::<1>(body)? {
                 [1] => TombstoneKind::Deleted,
                 [2] => TombstoneKind::Retired,
@@ -274,13 +275,17 @@ impl ReplicaCheckpoint {
     }
 
     fn decode(from: &mut &[u8]) -> Result<ReplicaCheckpoint, String> {
-        let (replica, log) = (ReplicaId(take_u64(from)?), LogId(take_u64(from)?));
-        let (intent, term) = (LogIndex(take_u64(from)?), Term(take_u64(from)?));
+        let replica = ReplicaId(take_u64(from)?);
+        let log = LogId(take_u64(from)?);
+        let intent = LogIndex(take_u64(from)?);
+        let term = Term(take_u64(from)?);
         let vote = take_option(from)?.map(ReplicaId);
-        let (commit, membership_index) = (LogIndex(take_u64(from)?), LogIndex(take_u64(from)?));
+        let commit = LogIndex(take_u64(from)?);
+        let membership_index = LogIndex(take_u64(from)?);
         let membership = take_bytes(from)?;
         let state = ReplicaState { replica, log, intent, term, vote, commit, membership_index, membership };
-        let ([place], label) = (take::<1>(from)?, LogIndex(take_u64(from)?));
+        let [place] = take::<1>(from)?;
+        let label = LogIndex(take_u64(from)?);
         let (producers, table) = match place {
             0 => (None, None),
             1 => (Some(label), None),
@@ -339,7 +344,8 @@ pub(crate) fn replace_file_by<D: Disk>(
     (name, temporary): (&str, &str),
     parts: &[&[u8]],
 ) -> Result<(), StorageError> {
-    let (path, temporary) = (format!("{dir}/{name}"), format!("{dir}/{temporary}"));
+    let path = format!("{dir}/{name}");
+    let temporary = format!("{dir}/{temporary}");
     match disk.remove(&temporary) {
         Ok(()) => {}
         Err(error) if error.kind() == ErrorKind::NotFound => {}

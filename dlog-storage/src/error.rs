@@ -159,7 +159,8 @@ impl StorageError {
     /// [`StorageError::Full`].
     pub fn io(op: &'static str, path: &str, source: io::Error) -> StorageError {
         let full = matches!(source.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
-        let (path, source) = (path.to_string(), Arc::new(source));
+        let path = path.to_string();
+        let source = Arc::new(source);
         if full { StorageError::Full { op, path, source } } else { StorageError::Io { op, path, source } }
     }
 

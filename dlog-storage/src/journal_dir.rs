@@ -56,7 +56,8 @@ impl<D: Disk> JournalDirs<'_, D> {
     /// [`StorageError::NeedsOperator`] if one has; the disk's errors.
     pub fn check_new(&self, wanted: &Place) -> Result<(), StorageError> {
         let Some(found) = self.stamp_at(wanted)? else { return Ok(()) };
-        let (journals, owner) = (self.path(wanted), self.path(&found.other));
+        let journals = self.path(wanted);
+        let owner = self.path(&found.other);
         let detail = if owner == self.data_dir {
             format!(
                 "the data directory is empty, but {journals} has its journal: is its volume mounted? Keep the journal, \
@@ -77,7 +78,8 @@ impl<D: Disk> JournalDirs<'_, D> {
     /// # Errors
     /// Those of [`JournalDirs::find`]; the same if `wanted` has other journals; the disks' errors.
     pub fn settle(&self, wanted: &Place) -> Result<(), StorageError> {
-        let (data, boot) = (self.disk(&Place::DataDir), self.identity.boot);
+        let data = self.disk(&Place::DataDir);
+        let boot = self.identity.boot;
         let mut own = Stamp { other: self.find(wanted)?, ..self.own_stamp()? };
         if own.other == Place::DataDir && *wanted == Place::DataDir && !Stamp::exists(&data, IN_DATA) {
             return Ok(());
@@ -179,7 +181,8 @@ impl<D: Disk> JournalDirs<'_, D> {
     }
 
     fn refuse_used(&self, place: &Place) -> Result<(), StorageError> {
-        let (disk, mut is_used) = (self.disk(place), self.stamp_at(place)?.is_some());
+        let disk = self.disk(place);
+        let mut is_used = self.stamp_at(place)?.is_some();
         for shard in self.shards() {
             is_used |= list(&disk, &shard.journal)?.iter().any(|name| generation_of(name).is_some());
         }
@@ -193,7 +196,8 @@ impl<D: Disk> JournalDirs<'_, D> {
 
     /// Stamps a folder, and makes the journals' folders in it.
     fn claim(&self, place: &Place) -> Result<(), StorageError> {
-        let (disk, other) = (self.disk(place), Place::Folder(self.data_dir.to_owned()));
+        let disk = self.disk(place);
+        let other = Place::Folder(self.data_dir.to_owned());
         if *place != Place::DataDir {
             let Identity { directory, boot, .. } = *self.identity;
             Stamp { directory, boots: [boot; 2], other, leftover: None }.save(&disk, IN_JOURNALS)?;
@@ -205,7 +209,8 @@ impl<D: Disk> JournalDirs<'_, D> {
     }
 
     fn copy(&self, from: &Place, to: &Place) -> Result<(), StorageError> {
-        let (source, target) = (self.disk(from), self.disk(to));
+        let source = self.disk(from);
+        let target = self.disk(to);
         for ShardPaths { journal, .. } in self.shards() {
             for name in list(&source, &journal)?.iter().filter(|name| generation_of(name).is_some()) {
                 let path = format!("{journal}/{name}");

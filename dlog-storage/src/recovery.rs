@@ -390,7 +390,8 @@ pub(crate) fn recover<D: Disk>(
     let generation = found.files.last().map_or(scan.end.generation, |last| *last) + 1;
     let is_needed = |file: u64| needed <= file && file <= scan.end.generation;
     let (old, spare) = files::sort(disk, paths, &found.files, is_needed, options.file_bytes)?;
-    let (last_number, last_crc) = (scan.end.number, scan.end.crc);
+    let last_number = scan.end.number;
+    let last_crc = scan.end.crc;
     let start = JournalStart { old, spare, generation, last_number, last_crc, first: false };
     let journal = Journal::start(disk.clone(), &paths.journal, identity.0, identity.1, options, start)?;
     let Found { checkpoint, other_producers, slots, .. } = found;
@@ -413,7 +414,8 @@ fn create<D: Disk>(
     let position = JournalPosition { generation: 1, position: FIRST_GROUP_AT, number: 0, crc: 0 };
     let checkpoint = Checkpoint { sequence: 0, position, replicas: Vec::new(), tombstones: BTreeMap::new() };
     let slots = Slots { a: None, b: None };
-    let (other_producers, replayed) = (BTreeMap::new(), Replayed::default());
+    let other_producers = BTreeMap::new();
+    let replayed = Replayed::default();
     Ok(Recovered { journal, slots, checkpoint, other_producers, replayed, fresh: true, torn: false })
 }
 

@@ -100,7 +100,8 @@ impl DiskSpace {
     /// Updates the level. The disk has `free` bytes, and `owed` accepted bytes aren't written yet.
     pub fn look(&mut self, free: u64, owed: u64) -> Space {
         let left = free.saturating_sub(owed);
-        let (full, exhausted) = (self.options.reserve_bytes, self.options.exhausted_below());
+        let full = self.options.reserve_bytes;
+        let exhausted = self.options.exhausted_below();
         let at_least = level(left, full, exhausted);
         let at_most = level(left, self.options.ample_from(), exhausted.saturating_add(self.options.band()));
         self.level = self.level.min(at_most).max(at_least);

@@ -55,7 +55,8 @@ impl FrameMaker {
 
     /// A frame with one record, whose bytes differ from frame to frame and from sector to sector.
     pub(crate) fn filled(&mut self, value_bytes: usize) -> Frame {
-        let (index, term) = (self.at.index.next().0, self.term.0);
+        let index = self.at.index.next().0;
+        let term = self.term.0;
         let value = Bytes::from_iter((0..value_bytes).map(|at| (at as u64 / 7 + 31 * index + 97 * term + 1) as u8));
         let mut builder = BatchBuilder::new(Codec::None);
         let record =

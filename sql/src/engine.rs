@@ -117,7 +117,9 @@ impl Engine {
         &self,
         work: impl FnOnce(Arc<Slot>) -> BoxFuture<'static, Result<T>>,
     ) -> BoxFuture<'static, Result<T>> {
-        let (open, threads, timeout) = (Arc::clone(&self.open), self.resources.threads, self.timeout);
+        let open = Arc::clone(&self.open);
+        let threads = self.resources.threads;
+        let timeout = self.timeout;
         let wanted = Arc::new(());
         let slot = Slot::new(&self.slots, Arc::downgrade(&wanted));
         let work = work(Arc::clone(&slot));
@@ -168,13 +170,15 @@ impl Session {
 
     /// Checks a statement, and finds the types of its result and its parameters.
     pub async fn prepare(&self, query: Query, warnings: &Warnings) -> Result<Prepared> {
-        let (session, warnings) = (self.clone(), warnings.clone());
+        let session = self.clone();
+        let warnings = warnings.clone();
         self.engine.start(|_| async move { Planner::new(session, query, warnings)?.prepare().await }.boxed()).await
     }
 
     /// Starts a statement. Dropping the rows cancels it.
     pub async fn run(&self, query: Query, parameters: Vec<ScalarValue>, warnings: &Warnings) -> Result<Rows> {
-        let (session, warnings) = (self.clone(), warnings.clone());
+        let session = self.clone();
+        let warnings = warnings.clone();
         let (sender, batches) = mpsc::channel(1);
         let work = |slot: Arc<Slot>| async move {
             let (schema, mut stream) =

@@ -61,7 +61,8 @@ struct Report {
 }
 
 pub async fn run(args: ExportArgs) -> anyhow::Result<Exit> {
-    let (args, mut signals) = (Arc::new(args), StopSignals::listen()?);
+    let args = Arc::new(args);
+    let mut signals = StopSignals::listen()?;
     let declared = args.columns.as_deref().map(columns::parse).transpose();
     let declared = declared.map_err(|error| ExitError::usage(format!("--columns is invalid: {error}")))?;
     let destination = Destination::new(&args)?;
@@ -101,7 +102,8 @@ impl Export {
         let manifest = manifest::settle(&destination, !last_files.is_empty(), cluster, &topic, declared).await?;
         let columns = columns::of(&manifest.columns, &columns::RAW);
         let converter = Converter::new(&topic.name, columns, Purpose::Export, &topic.warnings).with_doubts(doubts);
-        let (args, files) = (Arc::clone(args), Semaphore::new(FILES_AT_ONCE));
+        let args = Arc::clone(args);
+        let files = Semaphore::new(FILES_AT_ONCE);
         Ok(Export { args, topic, destination, manifest, converter, last_files, files, report: Mutex::default() })
     }
 
@@ -113,7 +115,8 @@ impl Export {
             let failures = tasks.join_all().await.into_iter().filter_map(Result::err);
             return Ok(failures.fold(Exit::Done, |_, error| problem::tell(&error)));
         }
-        let (mut tasks, mut retry) = (JoinSet::new(), Retry::new());
+        let mut tasks = JoinSet::new();
+        let mut retry = Retry::new();
         loop {
             let count = self.topic.count_partitions().await.map_err(anyhow::Error::from);
             for partition in tasks.len() as u32..retry.after(count).await?.unwrap_or(0) {
@@ -135,7 +138,8 @@ impl Export {
         if !self.args.output.is_json() {
             let [records, files] = [(records, "record"), (files, "file")]
                 .map(|(count, noun)| format!("{count} {noun}{}", if *count == 1 { "" } else { "s" }));
-            let (size, dest) = (units::show_bytes(*bytes), &self.args.dest);
+            let size = units::show_bytes(*bytes);
+            let dest = &self.args.dest;
             return out::line(&format!("exported {records} in {files} ({size}) to {dest}"));
         }
         let partitions =

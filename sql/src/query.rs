@@ -49,7 +49,8 @@ pub async fn run(args: QueryArgs) -> anyhow::Result<Exit> {
 }
 
 fn check_usage(args: &QueryArgs, statements: Option<&[&str]>) -> anyhow::Result<()> {
-    let (is_parquet, count) = (args.output == Format::Parquet, statements.map(<[_]>::len));
+    let is_parquet = args.output == Format::Parquet;
+    let count = statements.map(<[_]>::len);
     Err(ExitError::usage(match () {
         () if is_parquet && io::stdout().is_terminal() => "-o parquet writes a binary file: redirect it with > FILE",
         () if is_parquet && count != Some(1) => "-o parquet takes exactly one statement",
@@ -73,7 +74,8 @@ async fn converse(session: &mut Session, args: &QueryArgs) -> anyhow::Result<Exi
 
 /// Runs statements until one fails.
 async fn run_all(session: &mut Session, args: &QueryArgs, statements: &[&str]) -> anyhow::Result<Exit> {
-    let (warnings, mut interrupted) = (Warnings::default(), std::pin::pin!(interrupted()));
+    let warnings = Warnings::default();
+    let mut interrupted = std::pin::pin!(interrupted());
     for statement in statements {
         if let Some(change) = Change::parse(statement)
             && session.settings.apply(&change, &Settings::default())?

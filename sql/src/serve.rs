@@ -70,7 +70,8 @@ where
     F: Future<Output = anyhow::Result<()>> + Send + 'static,
 {
     let Some(listener) = listener else { return std::future::pending().await };
-    let (mut connections, mut was_full) = (JoinSet::new(), false);
+    let mut connections = JoinSet::new();
+    let mut was_full = false;
     loop {
         let accepted = listener.accept().await.inspect_err(|error| tracing::warn!(%error, "can't accept a connection"));
         let Ok((stream, peer)) = accepted else {

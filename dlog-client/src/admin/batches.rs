@@ -38,7 +38,9 @@ impl StoredBatches {
 
     async fn read(mut stream: BatchStream, enough_bytes: usize, selection: &Selection) -> Result<StoredBatches, Error> {
         stream.request.select(selection);
-        let (mut read, from, begun) = (StoredBatches::default(), stream.request.from, Instant::now());
+        let mut read = StoredBatches::default();
+        let from = stream.request.from;
+        let begun = Instant::now();
         while let Some(answer) = stream.ask().await? {
             read.add(answer);
             let is_late = !selection.filter.is_empty() && begun.elapsed() >= StoredBatches::SCAN_TIME;
@@ -73,7 +75,8 @@ impl Admin {
         if !BatchHeader::decode(&batch).is_ok_and(|header| header.producer().is_some()) {
             return Err(Error::rejected(ErrorCode::InvalidBatch, "this is no batch with a producer id"));
         }
-        let (client, deadline) = (&self.client, self.client.deadline());
+        let client = &self.client;
+        let deadline = self.client.deadline();
         let topic = client.topic(&topic_name(name)?, false, deadline).await?;
         let request = v1::ProduceOnceRequest {
             topic: Some((&TopicRef::Id(topic.id)).into()),

@@ -37,7 +37,8 @@ impl Admin {
             partitions.extend(0..topic.partitions.len() as u32);
         }
         each_partition(&topic, partitions, |partition| {
-            let (client, topic) = (self.client.clone(), Arc::clone(&topic));
+            let client = self.client.clone();
+            let topic = Arc::clone(&topic);
             async move { client.compact(&topic, partition, dry_run, deadline).await }
         })
         .await

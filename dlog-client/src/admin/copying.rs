@@ -89,13 +89,16 @@ impl Admin {
     }
 
     async fn call_copy(&self, target: &CopyTarget, request: v1::CopyRequest) -> Result<Offset, Error> {
-        let (client, deadline) = (&self.client, self.client.deadline());
-        let (name, partition) = (topic_name(&target.topic)?, PartitionIndex(target.partition));
+        let client = &self.client;
+        let deadline = self.client.deadline();
+        let name = topic_name(&target.topic)?;
+        let partition = PartitionIndex(target.partition);
         let mut topic = client.topic(&name, false, deadline).await?;
         if topic.id != target.topic_id || topic.route(partition).is_err() {
             topic = client.refresh(&name, false, Instant::now(), deadline).await?;
         }
-        let (selector, source) = (Some((&TopicRef::Id(target.topic_id)).into()), target.source.clone());
+        let selector = Some((&TopicRef::Id(target.topic_id)).into());
+        let source = target.source.clone();
         let request = v1::CopyRequest { topic: selector, partition: partition.0, source, ..request };
         let call = |connection: Connection, within, _| {
             let request = client.timed_request(request.clone(), within);

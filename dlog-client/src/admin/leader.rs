@@ -98,7 +98,8 @@ impl Client {
         F: Future<Output = Result<Response<T>, Status>> + Send + 'static,
     {
         let mut tries = Tries::new(Retry::Always, random_seed());
-        let (mut stale_since, mut turns) = (None, Turns::default());
+        let mut stale_since = None;
+        let mut turns = Turns::default();
         let what = format!("{doing} {}/{partition}", topic.name);
         loop {
             let tried = async {
@@ -137,8 +138,12 @@ impl Client {
         rack: Option<&str>,
         choose: impl FnOnce(&[Choice], Option<NodeId>) -> Option<NodeId>,
     ) -> Result<NodeInfo, Error> {
-        let (view, may_go_on) = (self.view(), leader.as_ref().err().is_none_or(Error::is_retryable));
-        let Some(topic) = view.topics.get(topic).filter(|_| may_go_on) else { return leader };
+        let view = self.view();
+        let may_go_on = leader.as_ref().err().is_none_or(Error::is_retryable);
+        let Some(topic) = view.topics.get(topic) else { return leader };
+        if !may_go_on {
+            return leader;
+        }
         let replicas = topic.route(partition)?.replicas.iter().filter_map(|id| view.nodes.get(id));
         let choices = Vec::from_iter(replicas.map(|node| Choice { node: node.id, in_rack: rack == Some(&node.rack) }));
         let chosen = choose(&choices, leader.as_ref().ok().map(|leader| leader.id));

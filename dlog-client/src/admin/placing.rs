@@ -43,7 +43,8 @@ impl Admin {
         dry_run: bool,
     ) -> Result<v1::MovePartitionResponse, Error> {
         let topic = Some(selector(self.topic_now(topic).await?));
-        let (nodes, request_id) = (nodes.to_vec(), Some(request_id()));
+        let nodes = nodes.to_vec();
+        let request_id = Some(request_id());
         let request = v1::MovePartitionRequest { topic, partition, nodes, dry_run, request_id };
         ask!(self, "moving the partition", Retry::Always, admin_client.move_partition(request))
     }

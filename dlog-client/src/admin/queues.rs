@@ -198,7 +198,8 @@ impl Admin {
     /// The jobs that have come back, and are ready. This is for dlog's own commands.
     #[doc(hidden)]
     pub async fn list_ready_jobs(&self, queue: &str) -> Result<Vec<v1::JobRange>, Error> {
-        let (mut all, mut from) = (Vec::new(), None);
+        let mut all = Vec::new();
+        let mut from = None;
         loop {
             let request = v1::ListJobsRequest { queue: queue.to_owned(), from, ..Default::default() };
             let page = ask!(self, "listing the jobs", Retry::Always, delayed_jobs_client.list_ready(request));

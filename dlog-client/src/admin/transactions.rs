@@ -41,7 +41,8 @@ impl Admin {
     /// `unsafe_refused` if the transaction is committing or committed; otherwise as
     /// [`Admin::describe_transaction`].
     pub async fn abort_transaction(&self, id: &str) -> Result<TransactionDescription, Error> {
-        let (deadline, mut backoff) = (self.client.deadline(), backoff(random_seed()));
+        let deadline = self.client.deadline();
+        let mut backoff = backoff(random_seed());
         let request = v1::AbortTransactionRequest { transactional_id: id.to_owned() };
         let answer = ask!(self, "aborting the transaction", Retry::Always, transactions_client.abort(request));
         let mut latest = answer?.transaction.unwrap_or_default();

@@ -29,7 +29,9 @@ impl Admin {
         let topic = self.client.refresh(&topic_name(name)?, false, Instant::now(), deadline).await?;
         self.check_topic_id(name, topic.id)?;
         each_partition(&topic, to.keys().copied().collect(), |partition| {
-            let (client, topic, to) = (self.client.clone(), Arc::clone(&topic), to[&partition.0]);
+            let client = self.client.clone();
+            let topic = Arc::clone(&topic);
+            let to = to[&partition.0];
             async move { client.trim(&topic, partition, to, deadline).await }
         })
         .await
@@ -44,7 +46,9 @@ impl Admin {
         let deadline = self.client.deadline();
         let topic = self.client.refresh(&topic_name(name)?, false, Instant::now(), deadline).await?;
         let each = each_partition(&topic, (0..topic.partitions.len() as u32).collect(), |partition| {
-            let (client, topic, selector) = (self.client.clone(), Arc::clone(&topic), (&TopicRef::Id(topic.id)).into());
+            let client = self.client.clone();
+            let topic = Arc::clone(&topic);
+            let selector = (&TopicRef::Id(topic.id)).into();
             let request =
                 v1::DescribeDeletionRequest { topic: Some(selector), partition: partition.0, config: config.clone() };
             async move {
@@ -56,8 +60,8 @@ impl Admin {
             }
         });
         let each = each.await.map_err(|error| error.of_read().of_version("that can't count them"))?;
-        let (records, is_upper_bound) =
-            (each.values().map(|it| it.records).sum(), each.values().any(|it| it.is_upper_bound));
+        let records = each.values().map(|it| it.records).sum();
+        let is_upper_bound = each.values().any(|it| it.is_upper_bound);
         Ok(v1::Deletion { records, is_upper_bound })
     }
 
@@ -65,7 +69,8 @@ impl Admin {
     /// count them. This is for dlog's own commands.
     #[doc(hidden)]
     pub async fn records_below(&self, name: &str, partition: u32, offset: Offset) -> Result<Option<u64>, Error> {
-        let (client, deadline) = (&self.client, self.client.deadline());
+        let client = &self.client;
+        let deadline = self.client.deadline();
         let topic = client.topic(&topic_name(name)?, false, deadline).await?;
         let request = v1::ListOffsetsRequest {
             topic: Some((&TopicRef::Id(topic.id)).into()),

@@ -51,7 +51,9 @@ impl Added {
                     let added = Some(NewPartitions { topic: self.topic.clone(), ranges: found.clone() });
                     chunks.send(Ok(Chunk { added, ..Chunk::default() })).await.unwrap_or(());
                     for (partition, range) in found {
-                        let (client, topic, options) = (self.client.clone(), self.topic.clone(), self.options.clone());
+                        let client = self.client.clone();
+                        let topic = self.topic.clone();
+                        let options = self.options.clone();
                         let reader = Reader::new(client, topic, partition, range, self.node.clone(), options);
                         readers.spawn(reader.run(self.ahead.clone(), chunks.clone()));
                     }

@@ -51,7 +51,8 @@ impl Consumer {
         let Some(opener) = &mut self.opener else { return self.current.pop_front().map(Ok) };
         loop {
             let found = self.current.pop_front()?;
-            let (partition, offset) = (found.partition, found.offset);
+            let partition = found.partition;
+            let offset = found.offset;
             match opener.open(found) {
                 Ok(Some(found)) => return Some(Ok(found)),
                 // A group commits past it, as past a gap.

@@ -46,7 +46,8 @@ pub(crate) async fn find(
     let Wanted { partitions, starts, ends: named_ends, options } = wanted;
     let mut ask = Asking { client, topic, partitions, node, options, deadline, local: false, warnings };
     let query = options.from.query();
-    let (mut marks, mut ends) = (ask.offsets(query).await?, ask.ends(named_ends).await?);
+    let mut marks = ask.offsets(query).await?;
+    let mut ends = ask.ends(named_ends).await?;
     let mut held = HeldBack::default();
     for marks in &marks {
         let reads = !options.follow && (options.from != Start::Latest || starts.contains_key(&marks.partition));
@@ -75,7 +76,8 @@ impl Admin {
         starts: &BTreeMap<u32, Offset>,
         ends: &BTreeMap<u32, Offset>,
     ) -> Result<Vec<Range>, Error> {
-        let (client, deadline) = (&self.client, self.client.deadline());
+        let client = &self.client;
+        let deadline = self.client.deadline();
         let topic = client.topic(&topic_name(&options.topic)?, false, deadline).await?;
         let partitions = Vec::from_iter(options.partitions.iter().copied().map(PartitionIndex));
         let wanted = Wanted { partitions: &partitions, starts, ends: Some(ends), options };
@@ -120,7 +122,8 @@ fn range(
     options: &ConsumerOptions,
     warnings: &mut Vec<String>,
 ) -> Result<Range, Error> {
-    let (log_start, high_watermark) = (Offset(marks.log_start), Offset(marks.high_watermark));
+    let log_start = Offset(marks.log_start);
+    let high_watermark = Offset(marks.high_watermark);
     // A reader of uncommitted records may have left a group behind an open transaction.
     let existing = Offset(marks.lost_below())..=high_watermark.max(Offset(marks.uncommitted_end));
     let next = match start {
@@ -204,18 +207,22 @@ impl Asking<'_> {
     /// Gives open transactions time to end. If one doesn't, a linearizable read fails, and others
     /// get a warning.
     async fn wait_for_transactions(&mut self, mut held: HeldBack) -> Result<(), Error> {
-        let (timeout, name) = (self.options.timeout, self.topic.name.as_str());
+        let timeout = self.options.timeout;
+        let name = self.topic.name.as_str();
         let is_linearizable = self.options.read == ReadLevel::Linearizable;
         let (wait, replica) = match self.node {
             node if is_linearizable => (timeout, node.map(|node| (node, Marks::Confirmed))),
-            node => (HeldBack::WAIT.min(timeout), node.filter(|_| self.local).map(|node| (node, Marks::Local))),
+            node => {
+                (HeldBack::WAIT.min(timeout), if self.local { node.map(|node| (node, Marks::Local)) } else { None })
+            }
         };
         held.wait_at(self.client, self.topic, replica, wait).await?;
         self.deadline = Deadline::after(timeout);
-        match held.is_empty() {
-            true => {}
-            false if is_linearizable => return Err(held.error(name)),
-            false => self.warnings.push(held.warning(name)),
+        if !held.is_empty() {
+            if is_linearizable {
+                return Err(held.error(name));
+            }
+            self.warnings.push(held.warning(name));
         }
         Ok(())
     }

@@ -124,7 +124,8 @@ impl Reader {
         let partitions = [self.partition];
         let deadline = Deadline::after(self.options.timeout);
         let query = OffsetsQuery::default();
-        let (client, topic) = (&self.client, &self.topic);
+        let client = &self.client;
+        let topic = &self.topic;
         let marks = match &self.stream.node {
             Some(node) => client.replica_offsets(node, Marks::Local, topic, &partitions, query, deadline).await?,
             None => client.leader_offsets(topic, &partitions, query, deadline).await?,
@@ -167,7 +168,9 @@ impl Reader {
     /// Tells a reader that has got records which a recovery has lost, when it goes on after them.
     async fn warn_of_loss(&mut self, answer: &CheckedBatches, ahead: &Ahead, chunks: &Chunks) {
         let next = self.position.next.0;
-        if let Some(lost) = self.stream.gaps.lost_before(next).filter(|_| answer.marks.next_offset > next) {
+        if let Some(lost) = self.stream.gaps.lost_before(next)
+            && answer.marks.next_offset > next
+        {
             let what = lost_text(self.topic.name.as_str(), self.partition.0, &lost);
             let warning = Some(format!("{what}, and this reader was past them; it goes on after the gap"));
             self.hand_on(Chunk { warning, ..Chunk::default() }, ahead, chunks).await;
@@ -176,7 +179,8 @@ impl Reader {
 
     /// Passes on the records of a response, and the gap after them.
     async fn take_answer(&mut self, answer: &CheckedBatches, ahead: &Ahead, chunks: &Chunks) -> Result<(), Error> {
-        let (mut batches, mut handed_on) = (&answer.batches[..], self.position.next);
+        let mut batches = &answer.batches[..];
+        let mut handed_on = self.position.next;
         while !batches.is_empty() {
             let mut chunk = Chunk::default();
             let taken = self.take(&mut batches, answer.marks.filtered, &mut chunk.records);
@@ -225,7 +229,9 @@ impl Reader {
         is_filtered: bool,
         records: &mut VecDeque<ConsumedRecord>,
     ) -> Result<(), Undecodable> {
-        let (partition, mut found, mut bytes) = (self.partition.0, Vec::new(), 0);
+        let partition = self.partition.0;
+        let mut found = Vec::new();
+        let mut bytes = 0;
         let selection = Some(self.client.selection()).filter(|selection| !is_filtered && !selection.is_everything());
         while bytes < CHUNK_BYTES
             && let Some((header, batch)) = batches.split_off_first()
@@ -247,7 +253,9 @@ impl Reader {
 
     /// The record is as its producer sent it, so another attempt can't help.
     fn undecodable(&self, record: &Undecodable) -> Error {
-        let (topic, partition, next) = (&self.topic.name, self.partition, record.next);
+        let topic = &self.topic.name;
+        let partition = self.partition;
+        let next = record.next;
         let message = format!(
             "{topic}/{partition}: {record}. Go on there with `dlog consume {topic} -p {partition} --from {next}`, \
              or move a group there with `dlog group seek GROUP --topic {topic}:{partition} --to {next}`"

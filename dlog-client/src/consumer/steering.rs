@@ -32,15 +32,20 @@ pub(super) struct Plan {
 impl Plan {
     /// Starts a reader for each partition that has something left to read.
     pub(super) fn start(&mut self) -> (mpsc::Receiver<Result<Chunk, Error>>, JoinSet<()>) {
-        let ((sender, chunks), mut readers) = (mpsc::channel(CHUNKS_AHEAD), JoinSet::new());
+        let (sender, chunks) = mpsc::channel(CHUNKS_AHEAD);
+        let mut readers = JoinSet::new();
         let Plan { client, topic, node, options, .. } = &*self;
         let ahead = Arc::new(Semaphore::new(PARTITIONS_AHEAD));
         if options.follow && options.partitions.is_empty() && options.to.is_none() {
-            let (client, topic, node, options) = (client.clone(), topic.clone(), node.clone(), options.clone());
+            let client = client.clone();
+            let topic = topic.clone();
+            let node = node.clone();
+            let options = options.clone();
             readers.spawn(Added { client, topic, node, options, ahead: ahead.clone() }.run(sender.downgrade()));
         }
         for (partition, range) in self.ranges.iter().filter(|(_, range)| !range.position.is_at_end()) {
-            let (ahead, sender) = (ahead.clone(), sender.clone());
+            let ahead = ahead.clone();
+            let sender = sender.clone();
             if self.paused.contains(partition) {
                 // This sender keeps the stream from ending with records unread.
                 readers.spawn(async move { sender.closed().await });
@@ -76,9 +81,10 @@ impl Consumer {
             return Err(Error::rejected(ErrorCode::UnknownPartition, text));
         }
         let options = ConsumerOptions { from: to, ..ConsumerOptions::clone(options) };
-        let (partitions, starts) = (&[PartitionIndex(partition)], &BTreeMap::new());
-        let (wanted, deadline) =
-            (Wanted { partitions, starts, ends: None, options: &options }, Deadline::after(options.timeout));
+        let partitions = &[PartitionIndex(partition)];
+        let starts = &BTreeMap::new();
+        let wanted = Wanted { partitions, starts, ends: None, options: &options };
+        let deadline = Deadline::after(options.timeout);
         let range = range::find(client, topic, wanted, node.as_ref(), deadline, &mut self.warnings).await?[0];
         self.passed.remove(&partition);
         self.failed = false;

@@ -68,7 +68,8 @@ impl Cipher {
         let mut seal = Vec::with_capacity(SEAL_BYTES + value.len());
         seal.extend_from_slice(&number.to_be_bytes());
         seal.extend_from_slice(value);
-        let (associated, text) = (Aad::from(&self.associated), &mut seal[NUMBER_BYTES..]);
+        let associated = Aad::from(&self.associated);
+        let text = &mut seal[NUMBER_BYTES..];
         let tag = self.key.seal_in_place_separate_tag(nonce(number), associated, text).map_err(library_failed)?;
         seal.extend_from_slice(tag.as_ref());
         Ok(seal.into())

@@ -44,7 +44,8 @@ impl Opener {
     /// An opener for records that are read from `topic`. It accepts any number as the first of a
     /// data key, unless [`Opener::begins_at_zero`] is called.
     pub fn new(decryption: Decryption, topic: &str) -> Opener {
-        let (topic, others) = (topic.to_owned(), KnownKeys::new());
+        let topic = topic.to_owned();
+        let others = KnownKeys::new();
         Opener { decryption, topic, current: None, others, refused: None, buffer: BytesMut::new(), checks_order: true }
     }
 

@@ -83,7 +83,8 @@ impl Sealer {
             Some(current) if current.next < DATA_KEY_RECORDS_MAX => current,
             spent => spent.insert(Current::draw(&self.encryption, &self.topic, self.partition)?),
         };
-        let (number, envelope) = (current.next, current.envelope.clone());
+        let number = current.next;
+        let envelope = current.envelope.clone();
         current.next += 1;
         let seal = current.cipher.seal(number, record).inspect_err(|_| self.rotate())?;
         record.headers.reserve_exact(1);

@@ -29,7 +29,8 @@ impl GroupConsumer {
         }
         let refusal = (self.last.is_some() || !self.read.is_empty()).then_some("call `mark_done` before `messages`");
         let ledger = Shared::new(self.done.clone());
-        let (topic, topic_id) = (self.consumer.topic_name().into(), self.consumer.topic_id());
+        let topic = self.consumer.topic_name().into();
+        let topic_id = self.consumer.topic_id();
         Messages::new(WholeTopic { group: self, topic, topic_id }, ledger, refusal)
     }
 }

@@ -78,8 +78,11 @@ impl Reader {
             host: String::new(),
             topic_ids: [(topic.name.to_string(), topic.id.0)].into(),
         };
-        let (committed, attempted) = (Offsets::new(), Offsets::new());
-        let (call, membership, topic) = (None, None, topic.name.to_string());
+        let committed = Offsets::new();
+        let attempted = Offsets::new();
+        let call = None;
+        let membership = None;
+        let topic = topic.name.to_string();
         let mut reader = Reader { client, request, topic, call, membership, done, committed, attempted };
         reader.committed = reader.call().await?;
         reader.attempted.clone_from(&reader.committed);
@@ -121,12 +124,11 @@ impl Reader {
             let at = found.get(partition);
             at == self.committed.get(partition) || at == self.attempted.get(partition)
         };
-        match found.keys().chain(self.committed.keys()).all(is_own) {
-            true => {
-                self.committed = found;
-                Ok(())
-            }
-            false => Err(lost("the group's positions were changed while its reader was cut off; start it again")),
+        if found.keys().chain(self.committed.keys()).all(is_own) {
+            self.committed = found;
+            Ok(())
+        } else {
+            Err(lost("the group's positions were changed while its reader was cut off; start it again"))
         }
     }
 
@@ -201,7 +203,8 @@ impl Reader {
     }
 
     async fn send(&self, positions: Vec<GroupPosition>) -> Result<(), Error> {
-        let (group, membership) = (self.request.group.clone(), self.membership.clone());
+        let group = self.request.group.clone();
+        let membership = self.membership.clone();
         let request =
             CommitPositionsRequest { group, membership, positions, topic_ids: self.request.topic_ids.clone() };
         self.client.commit_positions(request, self.client.deadline()).await

@@ -326,7 +326,8 @@ impl Driver {
     /// Carries out the queue's outputs. Returns `false` if a link had closed, so that the queue
     /// needs another turn.
     fn carry_out(&mut self, now: MonotonicTime) -> bool {
-        let (mut unsent, mut ended) = (Vec::new(), None);
+        let mut unsent = Vec::new();
+        let mut ended = None;
         for output in self.queue.outputs() {
             match output {
                 Output::Tell(reply, result) => {
@@ -336,7 +337,9 @@ impl Driver {
                 Output::Release(bytes) => drop(self.room.as_mut().and_then(|room| room.split(bytes))),
                 Output::Find(find) => {
                     // The previous leader has lost its leadership, or doesn't answer.
-                    if let Some(link) = self.link.as_ref().filter(|_| find.stale_since.is_some()) {
+                    if let Some(link) = self.link.as_ref()
+                        && find.stale_since.is_some()
+                    {
                         self.shared.client.ask_others(link.node);
                     }
                     self.finding = Some(self.find(&find));
@@ -379,8 +382,11 @@ impl Driver {
     }
 
     fn find(&self, find: &Find) -> Finding {
-        let (shared, topic, topic_id) = (self.shared.clone(), self.topic.clone(), self.topic_id);
-        let (partition, id) = (self.partition, find.id);
+        let shared = self.shared.clone();
+        let topic = self.topic.clone();
+        let topic_id = self.topic_id;
+        let partition = self.partition;
+        let id = find.id;
         let stale = find.stale_since.map(|at| shared.clock.instant(at));
         let deadline = Deadline::at(shared.clock.instant(find.deadline));
         Box::pin(async move {

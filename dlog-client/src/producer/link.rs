@@ -203,7 +203,8 @@ impl Link {
         if let Some(error) = &waiting.closed {
             return Err(error.clone());
         }
-        let (request_id, cost) = (request.request_id, Window::cost(request.batch.len()));
+        let request_id = request.request_id;
+        let cost = Window::cost(request.batch.len());
         if self.requests.send(request).is_err() {
             let message = "the produce stream has ended";
             return Err(Error::new(ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Connection, message)));

@@ -339,7 +339,7 @@ impl<W> PartitionQueue<W> {
 
     fn patience_ends(&self) -> Option<MonotonicTime> {
         // Without idempotence, no batch is sent again, so another leader would not help.
-        let front = self.in_flight_batches.front().filter(|_| self.options.idempotent);
+        let front = if self.options.idempotent { self.in_flight_batches.front() } else { None };
         front.and_then(|in_flight| in_flight.attempt.and(in_flight.sent_at)).map(|at| at.plus(PATIENCE))
     }
 

@@ -192,7 +192,8 @@ impl Transaction<'_> {
         self.check()?;
         if self.open.is_none() {
             let producer = self.owner.session.begin().await?;
-            let (id, failure) = (self.owner.session.id().into(), self.failure.clone());
+            let id = self.owner.session.id().into();
+            let failure = self.failure.clone();
             self.open = Some(OpenTransaction { id, producer, failure, is_committed: Arc::default() });
         }
         Ok(())
@@ -207,7 +208,8 @@ impl Transaction<'_> {
 
     async fn queue(&mut self, topic: &str, partition: Option<u32>, record: Record) -> Result<Sent, Error> {
         self.open().await?;
-        let (producer, open) = (&self.owner.producer, self.open.as_ref().expect("it was opened"));
+        let producer = &self.owner.producer;
+        let open = self.open.as_ref().expect("it was opened");
         let (topic, partition, pending, delivery) = producer.prepare(topic, partition, record).await?;
         let join = || producer.with_queue(&topic, partition, Command::Begin(open.clone()), Clone::clone);
         let queue = self.queues.entry((topic.id, partition)).or_insert_with(join);
@@ -252,7 +254,9 @@ impl Transaction<'_> {
             drop(self.abort().await);
             return Err(error);
         }
-        if let Some(open) = self.open.as_ref().filter(|_| self.has_positions || !self.queues.is_empty()) {
+        if let Some(open) = self.open.as_ref()
+            && (self.has_positions || !self.queues.is_empty())
+        {
             self.owner.session.commit().await?;
             open.is_committed.store(true, Ordering::Release);
         }

@@ -51,7 +51,9 @@ impl Queue {
             // If this fails, their locks run out.
             drop(self.settle(failed).await);
         }
-        if let Some(unverified) = errors.first().filter(|_| opened.is_empty()) {
+        if let Some(unverified) = errors.first()
+            && opened.is_empty()
+        {
             return Err(unverified.clone().into());
         }
         errors.iter().for_each(|unverified| tracing::warn!(%unverified, "a job was released"));

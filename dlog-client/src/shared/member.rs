@@ -81,7 +81,8 @@ pub(super) fn by_topic(partitions: &[TopicPartition]) -> impl Iterator<Item = &[
 
 /// Converts one item of [`by_topic`].
 pub(super) fn message(partitions: &[TopicPartition]) -> TopicPartitions {
-    let (topic, topic_id) = (partitions[0].topic.to_string(), partitions[0].topic_id.0);
+    let topic = partitions[0].topic.to_string();
+    let topic_id = partitions[0].topic_id.0;
     TopicPartitions { topic, topic_id, partitions: partitions.iter().map(|it| it.partition).collect() }
 }
 
@@ -115,7 +116,8 @@ impl Member {
         (self.epoch, self.is_complete, self.has_changes) = (answer.epoch, answer.complete, true);
         let mut given = BTreeSet::new();
         for of in &answer.assigned {
-            let (topic_id, topic) = (TopicId(of.topic_id), Arc::<str>::from(of.topic.as_str()));
+            let topic_id = TopicId(of.topic_id);
+            let topic = Arc::<str>::from(of.topic.as_str());
             let one = |&partition: &u32| TopicPartition { topic_id, partition, topic: Arc::clone(&topic) };
             given.extend(of.partitions.iter().map(one));
         }

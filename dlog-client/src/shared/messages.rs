@@ -30,7 +30,8 @@ impl SharedConsumer {
             (None, true) => None,
         };
         let ledger = Shared::new(self.link.clone());
-        let (link, weak) = (Arc::downgrade(&self.link), Arc::downgrade(&ledger));
+        let link = Arc::downgrade(&self.link);
+        let weak = Arc::downgrade(&ledger);
         // A loss waits for the program, so that a member that hangs doesn't join again.
         self.link.after_each_heartbeat(move || {
             let (Some(link), Some(ledger)) = (link.upgrade(), weak.upgrade()) else { return };

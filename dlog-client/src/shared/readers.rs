@@ -56,7 +56,8 @@ impl Drop for Task {
 
 impl Readers {
     pub(super) fn new(client: Client, options: Arc<ConsumerOptions>) -> Readers {
-        let ((sender, chunks), ahead) = (mpsc::channel(CHUNKS_AHEAD), Arc::new(Semaphore::new(PARTITIONS_AHEAD)));
+        let (sender, chunks) = mpsc::channel(CHUNKS_AHEAD);
+        let ahead = Arc::new(Semaphore::new(PARTITIONS_AHEAD));
         let (decryption, warnings, current, running, started, paused) = Default::default();
         Readers { client, options, decryption, warnings, ahead, sender, chunks, current, running, started, paused }
     }
@@ -91,10 +92,14 @@ impl Readers {
 
     fn run(&mut self, running: Running) {
         self.started += 1;
-        let (number, index) = (self.started, PartitionIndex(running.partition.partition));
-        let (topic, mut range) = (Arc::clone(&running.topic), running.range);
-        let (client, options) = (self.client.clone(), Arc::clone(&self.options));
-        let (ahead, chunks) = (Arc::clone(&self.ahead), self.sender.clone());
+        let number = self.started;
+        let index = PartitionIndex(running.partition.partition);
+        let topic = Arc::clone(&running.topic);
+        let mut range = running.range;
+        let client = self.client.clone();
+        let options = Arc::clone(&self.options);
+        let ahead = Arc::clone(&self.ahead);
+        let chunks = self.sender.clone();
         let task = tokio::spawn(async move {
             let end = loop {
                 let mut reader = Reader::new(client.clone(), topic.clone(), index, range, None, options.clone());

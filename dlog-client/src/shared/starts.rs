@@ -45,7 +45,8 @@ pub(super) struct Found {
 impl Starts {
     /// Looks up sorted partitions of one topic. It leaves out those whose offsets wait for a transaction.
     pub(super) async fn find(&self, partitions: &[TopicPartition]) -> Result<Found, Error> {
-        let (deadline, id) = (Deadline::after(self.options.timeout), partitions[0].topic_id);
+        let deadline = Deadline::after(self.options.timeout);
+        let id = partitions[0].topic_id;
         let FetchPositionsResponse { positions, unstable } = self.fetch(partitions, deadline).await?;
         let starts = BTreeMap::from_iter(positions.iter().map(|at| (at.partition, Offset(at.offset))));
         let topic = self.topic_of(&partitions[0], deadline).await?;
@@ -81,7 +82,8 @@ impl Starts {
         let deadline = Deadline::after(self.options.timeout);
         let topic = self.topic_of(partition, deadline).await?;
         let options = ConsumerOptions { from, ..ConsumerOptions::clone(&self.options) };
-        let (partitions, starts) = (&[PartitionIndex(partition.partition)], &BTreeMap::new());
+        let partitions = &[PartitionIndex(partition.partition)];
+        let starts = &BTreeMap::new();
         let wanted = Wanted { partitions, starts, ends: None, options: &options };
         let range = range::find(&self.client, &topic, wanted, None, deadline, warnings).await?[0];
         Ok(Beginning { partition: partition.clone(), topic, range, to_commit: None })

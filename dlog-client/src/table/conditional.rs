@@ -86,7 +86,8 @@ impl Admin {
         end: Offset,
         batch: Bytes,
     ) -> Result<Result<Offset, Conflict>, Error> {
-        let (client, deadline) = (&self.client, self.client.deadline());
+        let client = &self.client;
+        let deadline = self.client.deadline();
         let topic = client.topic(&topic_name(name)?, false, deadline).await?;
         Ok(client.send_if(&topic, partition, Condition::End(end), batch, deadline).await?.0)
     }
@@ -100,7 +101,9 @@ impl Client {
         condition: Condition,
         mut records: Vec<Record>,
     ) -> Result<Result<Offset, Conflict>, Error> {
-        let (deadline, now, place) = (self.deadline(), crate::producer::now(), (topic.id, partition));
+        let deadline = self.deadline();
+        let now = crate::producer::now();
+        let place = (topic.id, partition);
         records.iter_mut().filter(|it| it.timestamp == TimestampMs::NONE).for_each(|it| it.timestamp = now);
         let mut idle = self.sequences().idle().get_mut(&place).and_then(Vec::pop);
         loop {
@@ -142,12 +145,14 @@ impl Client {
         batch: Bytes,
         deadline: Deadline,
     ) -> Result<(Result<Offset, Conflict>, bool), Error> {
-        let (topic_selector, batch) = (selector(topic), Some(batch));
+        let topic_selector = selector(topic);
+        let batch = Some(batch);
         let write =
             v1::ProduceOnceRequest { topic: topic_selector, partition: Some(partition), batch, ..Default::default() };
         let call = |connection: Connection, within, earlier| {
-            let (write, condition, is_retry) =
-                (Some(write.clone()), Some(condition.into()), earlier == Outcome::Unknown);
+            let write = Some(write.clone());
+            let condition = Some(condition.into());
+            let is_retry = earlier == Outcome::Unknown;
             let request = self
                 .timed_request(v1::AppendIfRequest { write, condition, is_retry, timeout_ms: wait_ms(within) }, within);
             async move { Ok(services::kv_client(connection.channel).append_if(request).await?.map(|it| (it, is_retry))) }

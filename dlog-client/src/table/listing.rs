@@ -102,7 +102,8 @@ impl Listing {
         }
         while let Some((partition, after)) = self.due.last().cloned() {
             if self.reading.is_empty() {
-                let (table, options) = (self.table.clone(), self.options.clone());
+                let table = self.table.clone();
+                let options = self.options.clone();
                 self.reading.spawn(async move { table.page(partition, &options, after).await });
             }
             let page = ready!(self.reading.poll_join_next(context)).and_then(Result::ok);

@@ -85,12 +85,14 @@ impl Table {
         from: WatchFrom,
         turns: Option<Arc<Semaphore>>,
     ) -> Result<Watch, Error> {
-        let (prefix, table) = (prefix.into(), self.clone().with_read(ReadLevel::Linearizable));
+        let prefix = prefix.into();
+        let table = self.clone().with_read(ReadLevel::Linearizable);
         check_prefix(&prefix).map_err(invalid)?;
         // Offsets need less permission than keys.
         self.clone().with_read(ReadLevel::Committed).get("?").await?;
         let starts = self.starts(&from).await?;
-        let ((sender, updates), mut followers) = (mpsc::channel(UPDATES_AHEAD), JoinSet::new());
+        let (sender, updates) = mpsc::channel(UPDATES_AHEAD);
+        let mut followers = JoinSet::new();
         for (partition, start) in (0..).zip(starts) {
             followers.spawn(
                 Follower {
@@ -117,7 +119,8 @@ impl Table {
 
     /// What the watcher has of each partition; `None` for nothing.
     async fn starts(&self, from: &WatchFrom) -> Result<Vec<Option<Coverage>>, Error> {
-        let (name, partitions) = (&self.topic.name, Vec::from_iter((0..self.partitions()).map(PartitionIndex)));
+        let name = &self.topic.name;
+        let partitions = Vec::from_iter((0..self.partitions()).map(PartitionIndex));
         let cursor = match from {
             WatchFrom::Snapshot => return Ok(vec![None; partitions.len()]),
             WatchFrom::Latest => None,

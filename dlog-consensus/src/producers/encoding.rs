@@ -158,6 +158,9 @@ fn decode_producer(proto: ProducerProto) -> Option<Producer> {
         }
         batches.push(known);
     }
-    let (&last, earlier) = batches.split_last().filter(|_| batches.len() <= PRODUCER_WINDOW_BATCHES)?;
+    let (&last, earlier) = batches.split_last()?;
+    if batches.len() > PRODUCER_WINDOW_BATCHES {
+        return None;
+    }
     Some(Producer { id: ProducerId(proto.id), epoch, earlier: earlier.into(), last })
 }

@@ -68,7 +68,8 @@ impl Driver {
                 return false;
             }
         };
-        let (raft, replica) = (change.change.to_raft(), self.replica);
+        let raft = change.change.to_raft();
+        let replica = self.replica;
         self.call(|raw| {
             raw.apply_conf_change(&raft).expect("what fits the membership fits the crate's");
             // Without this the crate would stay leader, drop every proposal, and panic at the next

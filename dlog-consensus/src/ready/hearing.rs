@@ -67,7 +67,8 @@ impl Driver {
     /// tick. The check for a majority passes if all members were heard since the last check. `None`
     /// if another action is due; then nothing was changed.
     pub(crate) fn beat(&mut self, ticks: u32) -> Option<Vec<PeerMessage>> {
-        let (raft, ticks) = (&self.raw.raft, ticks as usize);
+        let raft = &self.raw.raft;
+        let ticks = ticks as usize;
         let beats = raft.heartbeat_elapsed() + ticks == raft.heartbeat_timeout();
         let looks = raft.election_elapsed + ticks == raft.election_timeout();
         let all_heard = || raft.prs().iter().all(|(id, peer)| *id == raft.id || peer.recent_active);

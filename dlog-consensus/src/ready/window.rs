@@ -30,12 +30,16 @@ struct Window {
 
 impl Windows {
     pub(super) fn new(options: &ReplicaOptions) -> Windows {
-        let (bytes_max, append_bytes_max) = (options.in_flight_bytes_max, options.append_bytes_max);
+        let bytes_max = options.in_flight_bytes_max;
+        let append_bytes_max = options.append_bytes_max;
         Windows { bytes_max, append_bytes_max, by_peer: Vec::new() }
     }
 
     pub(super) fn note_sent(&mut self, message: &PeerMessage) {
-        let Some(last) = message.entries.last().filter(|_| message.kind == MessageKind::Append) else { return };
+        let Some(last) = message.entries.last() else { return };
+        if message.kind != MessageKind::Append {
+            return;
+        }
         let bytes = message.entries.iter().map(|entry| entry.payload.len()).sum();
         if self.of(message.to).is_none() {
             self.by_peer.push(Window { peer: message.to, appends: VecDeque::new(), bytes: 0, count_max: None });
@@ -81,7 +85,8 @@ impl Driver {
         if !accepts || message.term.0 != self.raw.raft.term {
             return;
         }
-        let (bytes_max, append_bytes) = (self.windows.bytes_max, self.largest_append());
+        let bytes_max = self.windows.bytes_max;
+        let append_bytes = self.largest_append();
         let progress = self.raw.raft.mut_prs().get_mut(message.from.0);
         if let Some((window, progress)) = self.windows.of(message.from).zip(progress) {
             window.fit(progress, message.index, bytes_max, append_bytes);
@@ -90,11 +95,13 @@ impl Driver {
 
     /// Returns whether a full window has got room.
     pub(super) fn fit_windows(&mut self) -> bool {
-        let (bytes_max, append_bytes) = (self.windows.bytes_max, self.largest_append());
+        let bytes_max = self.windows.bytes_max;
+        let append_bytes = self.largest_append();
         let mut has_opened = false;
         self.windows.by_peer.retain_mut(|window| {
             let Some(progress) = self.raw.raft.mut_prs().get_mut(window.peer.0) else { return false };
-            let (was_full, answered) = (progress.ins.full(), LogIndex(progress.matched));
+            let was_full = progress.ins.full();
+            let answered = LogIndex(progress.matched);
             window.fit(progress, answered, bytes_max, append_bytes);
             has_opened |= was_full && !progress.ins.full();
             true

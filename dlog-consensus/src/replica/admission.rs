@@ -69,7 +69,8 @@ enum Admitted {
 impl Replica {
     fn begin_step(&self) -> Step {
         let last = self.driver.storage().view.last();
-        let (next_index, next_offset) = (last.index.next(), last.next_offset);
+        let next_index = last.index.next();
+        let next_offset = last.next_offset;
         Step { entries: Vec::new(), waiting: Vec::new(), bytes: 0, next_index, next_offset, bound: self.bound() }
     }
 
@@ -81,7 +82,9 @@ impl Replica {
                 self.take_step(now, step, out);
                 step = self.begin_step();
             }
-            let (request, chain, is_copy) = (proposal.request, proposal.chain.clone(), proposal.after.is_some());
+            let request = proposal.request;
+            let chain = proposal.chain.clone();
+            let is_copy = proposal.after.is_some();
             let result = self.admit(now, &proposal, &mut step).and_then(|admitted| match admitted {
                 Admitted::Now => Ok(()),
                 Admitted::Never { look_to } => {
@@ -151,7 +154,8 @@ impl Replica {
         (kind, payload): (FrameKind, Bytes),
         out: &mut Vec<Output>,
     ) {
-        let (term, index) = (self.term(), self.driver.storage().view.last().index.next());
+        let term = self.term();
+        let index = self.driver.storage().view.last().index.next();
         let pending = Pending { request, acks: Acks::Quorum, index, term, reply: Reply::Command { index } };
         if let Err(error) = self.propose_entry(now, kind, payload, Some(pending), out) {
             out.push(Output::Reply { request, result: Err(error) });
@@ -217,14 +221,15 @@ impl Replica {
         let term = self.term();
         let below_bound = self.check_bound(step.bound.or_newer(proposal.bound), step.frame_bytes());
         let original = self.find_original(&header, any_first_sequence, &below_bound)?;
-        if let Some(guard) =
-            proposal.guard.filter(|_| original.is_none() || mutants::is(Mutant::ConditionBeforeDuplicate))
+        if let Some(guard) = proposal.guard
+            && (original.is_none() || mutants::is(Mutant::ConditionBeforeDuplicate))
             && let Some(look_to) = self.check_guard(now, guard, step.next_offset)?
         {
             return Ok(Admitted::Never { look_to });
         }
         if let Some(original) = original {
-            let (base_offset, last_offset) = (original.base_offset, original.last_offset());
+            let base_offset = original.base_offset;
+            let last_offset = original.last_offset();
             let reply = Reply::Appended(Appended { base_offset, last_offset, duplicate: true });
             let at_once = mutants::is(Mutant::DuplicateAckedAtOnce);
             let index = if at_once { LogIndex::ZERO } else { original.index };
@@ -271,10 +276,13 @@ impl Replica {
         (base_offset, acks): (Offset, Acks),
         step: &mut Step,
     ) {
-        let (&Proposal { request, ref batch, append_time, .. }, term) = (proposal, self.term());
+        let &Proposal { request, ref batch, append_time, .. } = proposal;
+        let term = self.term();
         step.note_bound(proposal.bound, term);
         let index = step.next_index;
-        if let Some(sequence) = header.producer().filter(|_| !header.is_control()) {
+        if let Some(sequence) = header.producer()
+            && !header.is_control()
+        {
             self.producers.note(sequence, header.record_count, base_offset, index);
         }
         let last_offset = base_offset.plus(u64::from(header.record_count - 1));
@@ -303,7 +311,8 @@ impl Replica {
             let text = format!("log {} does not take a command of {} bytes", self.log, command.len());
             return Err(ErrorDetail::rejected(ErrorCode::InvalidArgument, Stage::Admission, text));
         }
-        let (term, index) = (self.term(), step.next_index);
+        let term = self.term();
+        let index = step.next_index;
         step.bytes += command.len();
         step.entries.push(raft_entry(FrameKind::Command, term, index, command));
         step.waiting.push(Pending { request, acks: Acks::Quorum, index, term, reply: Reply::Command { index } });

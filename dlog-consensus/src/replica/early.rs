@@ -71,7 +71,10 @@ impl Replica {
     fn is_room_unknown(&mut self, proposals: &[Proposal], out: &mut Vec<Output>) -> bool {
         let logged = self.bound();
         let bounds = proposals.iter().filter_map(|proposal| logged.or_newer(proposal.bound).bytes);
-        let Some(bound) = bounds.min().filter(|_| self.check_leading().is_ok()) else { return false };
+        let Some(bound) = bounds.min() else { return false };
+        if self.check_leading().is_err() {
+            return false;
+        }
         self.counts_bytes = true;
         self.count_bytes(out);
         let beside = 2 * FRAME_HEADER_BYTES + SizeLimit::BYTES_MAX;

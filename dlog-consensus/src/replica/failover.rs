@@ -44,7 +44,7 @@ impl Replica {
             return;
         }
         let fit = !self.repair.is_repairing() && !self.driver.disk.stuck;
-        let turn = self.turn_after(Some(member)).filter(|_| fit);
+        let turn = if fit { self.turn_after(Some(member)) } else { None };
         let turn_ticks = turn_ticks(self.round_trip_to_majority());
         self.driver.forget_leader(turn.map(|turn| 1 + turn * turn_ticks));
     }
@@ -52,7 +52,8 @@ impl Replica {
     /// Sets how much longer than the drawn timeout this replica waits if its leader falls silent.
     /// Among near voters that are alike, the draw alone decides.
     pub(super) fn time_elections(&mut self) {
-        let (leader, round_trip) = (self.leader(), self.round_trip_to_majority());
+        let leader = self.leader();
+        let round_trip = self.round_trip_to_majority();
         let turn = self.turn_after(leader).unwrap_or(0);
         let yields = self.heirs(leader).any(|heir| self.place_of(heir) < self.place_of(self.replica));
         // A drawn timeout varies by `election_ticks`, so the preferred voter's ends first.

@@ -99,7 +99,9 @@ impl Replica {
         if is_full && held.proposals > 0 {
             return Err(overloaded("batches that wait for the coordinators of their transactions"));
         }
-        if let Some(transaction) = proposal.transaction.as_ref().filter(|_| !held.has(producer.id)) {
+        if let Some(transaction) = proposal.transaction.as_ref()
+            && !held.has(producer.id)
+        {
             let id = CheckId(held.next_id);
             held.next_id = held.next_id.wrapping_add(1);
             held.checks.insert(producer.id, Checking { id, producer, since: now, ended: None, proposals: Vec::new() });

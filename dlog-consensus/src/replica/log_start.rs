@@ -85,9 +85,10 @@ impl Replica {
     /// Handles that storage has dropped segments. It may drop only frames below the log start,
     /// frames that compaction or tiering has replaced, and those that a state machine has applied.
     pub(super) fn on_local_start(&mut self, start: LogPoint, out: &mut Vec<Output>) {
-        let needed = match self.log.has_state() {
-            true => start.index > self.state_applied,
-            false => start.next_offset > self.log_start && !self.producers.table().replaces(start),
+        let needed = if self.log.has_state() {
+            start.index > self.state_applied
+        } else {
+            start.next_offset > self.log_start && !self.producers.table().replaces(start)
         };
         if needed {
             let reason = format!(

@@ -139,9 +139,10 @@ impl Replica {
         if self.is_handing_over() || mends || self.dropped.is_some() {
             return false;
         }
-        match driver.is_leader() {
-            true => self.changes.are_settled() && !self.membership.is_joint() && self.all_have_all(),
-            false => !driver.is_candidate() && self.leader().is_some(),
+        if driver.is_leader() {
+            self.changes.are_settled() && !self.membership.is_joint() && self.all_have_all()
+        } else {
+            !driver.is_candidate() && self.leader().is_some()
         }
     }
 

@@ -215,7 +215,8 @@ impl Replica {
             return;
         }
         if mutants::is(Mutant::EndWithoutReadIndex) && refusal.is_none() && self.driver.is_leader() {
-            let (high_watermark, index) = (self.progress.high_watermark, self.progress.commit);
+            let high_watermark = self.progress.high_watermark;
+            let index = self.progress.commit;
             out.push(Output::Reply { request, result: Ok(Reply::ReadIndex { high_watermark, index }) });
             return;
         }

@@ -61,7 +61,8 @@ impl Replica {
     }
 
     pub(super) fn on_repair_response(&mut self, message: PeerMessage, out: &mut Vec<Output>) {
-        let (from, after) = (message.from, message.index);
+        let from = message.from;
+        let after = message.index;
         let view = &self.driver.storage().view;
         let entries = of_our_terms((!message.reject).then_some(message.entries), |index| view.term(index));
         match self.repair.answered(self.log, from, after, entries) {
@@ -73,7 +74,8 @@ impl Replica {
     /// Handles another replica's request for lost frames. They are read if this log has them.
     pub(super) fn on_repair_request(&mut self, message: &PeerMessage, out: &mut Vec<Output>) {
         let view = &self.driver.storage().view;
-        let (has, bytes) = (view.local_start().index..=view.written().index, self.options.append_bytes_max);
+        let has = view.local_start().index..=view.written().index;
+        let bytes = self.options.append_bytes_max;
         let answer = blank(self, MessageKind::RepairResponse, message.from, message.index);
         out.push(self.giving.begin(answer, message.commit, has, bytes));
     }

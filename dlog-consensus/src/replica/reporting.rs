@@ -39,18 +39,24 @@ impl Replica {
         // Segments are reset only after the snapshot is durable. Until then they may contain frames
         // that were never committed, so the read bound stays where it was.
         let is_reset = self.driver.is_installing() || view.awaits_reset;
-        let read_bound = match is_reset {
-            true => self.progress.read_bound,
-            false if mutants::is(Mutant::ReadPastWritten) => high_watermark,
-            false if mutants::is(Mutant::ReadUncommitted) => view.written().next_offset,
-            false => high_watermark.min(view.written().next_offset),
+        let read_bound = if is_reset {
+            self.progress.read_bound
+        } else if mutants::is(Mutant::ReadPastWritten) {
+            high_watermark
+        } else if mutants::is(Mutant::ReadUncommitted) {
+            view.written().next_offset
+        } else {
+            high_watermark.min(view.written().next_offset)
         };
-        let durable_bound = match is_reset {
-            true => self.progress.durable_bound,
-            false => view.offset_after(view.applied()).expect("the next frame is pinned").max(read_bound),
+        let durable_bound = if is_reset {
+            self.progress.durable_bound
+        } else {
+            view.offset_after(view.applied()).expect("the next frame is pinned").max(read_bound)
         };
-        let (log_end, log_start) = (view.last().next_offset, self.log_start);
-        let (open_from, has_transactions) = (self.open_from(), self.has_transactions());
+        let log_end = view.last().next_offset;
+        let log_start = self.log_start;
+        let open_from = self.open_from();
+        let has_transactions = self.has_transactions();
         let is_end_unknown = self.is_end_unknown(high_watermark);
         let progress =
             ReplicaProgress { high_watermark, is_end_unknown, commit, read_bound, log_end, log_start, ..self.progress };
@@ -174,14 +180,16 @@ impl Replica {
 
     /// Panics if an invariant is broken. Tests call it after every step, so it must be cheap.
     pub fn assert_invariants(&self) {
-        let (view, raft) = (&self.driver.storage().view, self.driver.raft());
+        let view = &self.driver.storage().view;
+        let raft = self.driver.raft();
         view.assert_invariants();
         assert_eq!(view.last().index.0, raft.raft_log.last_index(), "the view is the crate's log");
         if !self.driver.is_installing() {
             assert_eq!(view.applied().0, raft.raft_log.applied, "what is applied is applied on both sides");
             assert_eq!(&self.membership, self.driver.membership(), "the membership is the crate's");
         }
-        let (counted, ours) = (raft.prs().conf().to_conf_state(), self.driver.membership().to_conf_state());
+        let counted = raft.prs().conf().to_conf_state();
+        let ours = self.driver.membership().to_conf_state();
         assert!(raft_proto::conf_state_eq(&counted, &ours), "the crate counts with {counted:?}, here it is {ours:?}");
         assert!(!self.driver.is_leader() || self.driver.membership().is_voter(self.replica), "only a voter leads");
         assert!(raft.raft_log.unstable_entries().is_empty(), "every entry is in the view");

@@ -24,7 +24,7 @@ impl Replica {
 
     /// The bytes that a leader holds, if it counts them. An upper limit while storage is asked.
     pub(super) fn held_bytes(&self) -> Option<u64> {
-        self.driver.storage().view.held_bytes().filter(|_| self.counts_bytes && self.driver.is_leader())
+        if self.counts_bytes && self.driver.is_leader() { self.driver.storage().view.held_bytes() } else { None }
     }
 
     fn measured(&self) -> Option<&Measured> {
@@ -41,7 +41,9 @@ impl Replica {
         if !self.counts_bytes || !self.driver.is_leader() {
             return;
         }
-        let (from, ticks, view) = (self.log_start, self.ticks, &mut self.driver.storage_mut().view);
+        let from = self.log_start;
+        let ticks = self.ticks;
+        let view = &mut self.driver.storage_mut().view;
         let is_due =
             |tally: &Tally| matches!(tally.measured, Measured::Failed { retry_tick, .. } if retry_tick <= ticks);
         if view.tally.as_ref().is_some_and(|tally| tally.span.from == from && !is_due(tally)) {

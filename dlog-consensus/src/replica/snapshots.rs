@@ -105,7 +105,10 @@ impl Replica {
     /// Notes that a peer has the snapshot, if it acks the snapshot's index or a later one.
     pub(super) fn note_snapshot_answer(&mut self, message: &PeerMessage) {
         let is_answer = message.kind == MessageKind::AppendResponse && !message.reject && message.term == self.term();
-        let Some(sent) = self.sending.under_way.get(&message.from).filter(|_| is_answer) else { return };
+        let Some(sent) = self.sending.under_way.get(&message.from) else { return };
+        if !is_answer {
+            return;
+        }
         if message.index >= sent.index {
             self.sending.under_way.remove(&message.from);
             self.states.end(message.from);
@@ -150,7 +153,8 @@ impl Replica {
 
     /// Checks that this log may be reset to the snapshot, or already includes its point.
     pub(super) fn check_place(&self, snapshot: &Snapshot) -> Result<(), Refusal> {
-        let (index, next_offset) = (snapshot.point.index, snapshot.point.next_offset);
+        let index = snapshot.point.index;
+        let next_offset = snapshot.point.next_offset;
         // The crate would drop the snapshot, but answer with this replica's commit index as if it
         // had succeeded.
         if !snapshot.membership.contains(self.replica) {

@@ -57,7 +57,10 @@ impl Replica {
     /// is ignored: the next heartbeat brings the term, and the sender repeats the part.
     pub(super) fn take_state_part(&mut self, message: PeerMessage, mut snapshot: Snapshot, out: &mut Vec<Output>) {
         let follows = self.driver.raft().state == StateRole::Follower && message.term == self.term();
-        let Some(part) = snapshot.state.take().filter(|_| follows) else { return };
+        let Some(part) = snapshot.state.take() else { return };
+        if !follows {
+            return;
+        }
         let message = PeerMessage { snapshot: Some(Box::new(snapshot.encode())), ..message };
         let heard = self.ticks;
         match &mut self.incoming {
@@ -69,7 +72,8 @@ impl Replica {
             // The state store installs one state at a time.
             Some(known) if known.installing => return,
             other => {
-                let (assembly, bytes) = (Assembly::of(&part), part.total);
+                let assembly = Assembly::of(&part);
+                let bytes = part.total;
                 *other = Some(Incoming { message, head: snapshot, assembly, bytes, installing: false, heard });
             }
         }
@@ -78,7 +82,8 @@ impl Replica {
             incoming.assembly.take(&part);
             if incoming.assembly.is_whole() {
                 incoming.installing = true;
-                let (index, origin) = (incoming.head.point.index, incoming.head.to_origin());
+                let index = incoming.head.point.index;
+                let origin = incoming.head.to_origin();
                 match incoming.assembly.finish() {
                     Some(state) => out.push(Output::InstallState { index, state, origin }),
                     None => {
@@ -102,7 +107,8 @@ impl Replica {
 
     fn answer_part(&mut self, reject: bool, out: &mut Vec<Output>) {
         let Some(incoming) = &self.incoming else { return };
-        let (kind, parties) = (MessageKind::SnapshotResponse, (self.log, self.replica, incoming.message.from));
+        let kind = MessageKind::SnapshotResponse;
+        let parties = (self.log, self.replica, incoming.message.from);
         let blank = PeerMessage::blank(kind, parties, self.term(), incoming.head.point.index);
         let answer = PeerMessage { reject, reject_hint: LogIndex(incoming.have() as u64), ..blank };
         self.driver.send(false, vec![answer], out);

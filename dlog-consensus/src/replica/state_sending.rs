@@ -65,7 +65,10 @@ impl StateSending {
     /// some of them.
     pub(crate) fn hand_over(&mut self, commands: &[Frame], applied: LogIndex) {
         let place = |frame: &Frame| {
-            let (index, term, next_offset, crc) = (frame.index, frame.term, frame.next_offset(), frame.crc);
+            let index = frame.index;
+            let term = frame.term;
+            let next_offset = frame.next_offset();
+            let crc = frame.crc;
             LogPoint { index, term, next_offset, crc }
         };
         self.handed.extend(commands.iter().filter(|frame| frame.index > applied).map(place));
@@ -124,7 +127,10 @@ impl Replica {
     /// Begins to send the available state to the receivers of these messages.
     pub(super) fn send_states(&mut self, messages: Vec<PeerMessage>, out: &mut Vec<Output>) {
         // The entries that were just applied may have ended leadership.
-        let Some(taken) = self.states.taken.as_ref().filter(|_| self.driver.is_leader()) else { return };
+        let Some(taken) = self.states.taken.as_ref() else { return };
+        if !self.driver.is_leader() {
+            return;
+        }
         let head = Snapshot {
             point: taken.point,
             as_of: self.driver.storage().view.applied().max(self.as_of),
@@ -136,7 +142,8 @@ impl Replica {
         let image = taken.image.clone();
         for message in messages {
             let peer = message.to;
-            let (head, image) = (head.clone(), image.clone());
+            let head = head.clone();
+            let image = image.clone();
             self.count_sent();
             self.await_answer(peer, head.point.index);
             self.states.under_way.insert(peer, Outgoing { message, head, image, have: 0, resend_at: 0 });
@@ -155,7 +162,8 @@ impl Replica {
 
     /// Handles a peer's report of how many bytes it has.
     pub(super) fn on_snapshot_response(&mut self, message: &PeerMessage, out: &mut Vec<Output>) {
-        let (peer, index) = (message.from, message.index);
+        let peer = message.from;
+        let index = message.index;
         if !self.driver.is_leader() || message.term != self.term() {
             return;
         }

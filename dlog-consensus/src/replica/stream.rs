@@ -41,9 +41,10 @@ impl Stream {
 
     pub(super) fn hear(&mut self, message: &mut PeerMessage) {
         if message.kind == MessageKind::AppendResponse {
-            match message.take_unread() {
-                true => self.unread.insert(message.from),
-                false => self.unread.remove(&message.from),
+            if message.take_unread() {
+                self.unread.insert(message.from);
+            } else {
+                self.unread.remove(&message.from);
             };
         }
     }

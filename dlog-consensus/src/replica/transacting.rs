@@ -86,7 +86,8 @@ impl Replica {
         }
         let Some(oldest) = transactions.aborts().recent().get(..self.options.aborts_per_list) else { return };
         let view = &self.driver.storage().view;
-        let (last, in_flight) = (view.last().index, view.frame(self.listed).filter(|_| self.listed > view.applied()));
+        let last = view.last().index;
+        let in_flight = if self.listed > view.applied() { view.frame(self.listed) } else { None };
         if in_flight.is_none_or(|frame| frame.kind != FrameKind::Transaction) && self.check_knows_producers().is_ok() {
             let list = Entry::Aborts(oldest.to_vec()).encode();
             self.listed = last.next();

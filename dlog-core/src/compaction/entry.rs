@@ -171,11 +171,14 @@ impl Chunk {
     /// # Errors
     /// If they are not what the other fields say.
     pub fn batches(&self) -> Result<Vec<(BatchHeader, Bytes)>, EntryError> {
-        let mut rest = match self.is_compressed {
-            true => Bytes::from(Codec::Zstd.decompress(&self.batches, BATCH_BYTES_MAX).map_err(encoding)?),
-            false => self.batches.clone(),
+        let mut rest = if self.is_compressed {
+            Bytes::from(Codec::Zstd.decompress(&self.batches, BATCH_BYTES_MAX).map_err(encoding)?)
+        } else {
+            self.batches.clone()
         };
-        let (mut batches, mut end, mut records) = (Vec::new(), Offset::ZERO, 0u64);
+        let mut batches = Vec::new();
+        let mut end = Offset::ZERO;
+        let mut records = 0u64;
         while !rest.is_empty() {
             let header = BatchHeader::decode(&rest).map_err(encoding)?;
             require(header.total_bytes() <= rest.len(), "the chunk ends inside a batch")?;
@@ -207,7 +210,9 @@ impl Chunk {
 
     fn from_proto(proto: ChunkProto) -> Result<Chunk, EntryError> {
         let ChunkProto { pass, from, end, records, greatest_time, is_compressed, batches } = proto;
-        let (pass, from, end) = (PassProto::checked(pass)?, Offset(from), Offset(end));
+        let pass = PassProto::checked(pass)?;
+        let from = Offset(from);
+        let end = Offset(end);
         require(from < end && end <= pass.to && records > 0, "the chunk's range is empty or outside its pass")?;
         Ok(Chunk { pass, from, end, records, greatest_time: TimestampMs(greatest_time), is_compressed, batches })
     }
@@ -215,7 +220,8 @@ impl Chunk {
 
 impl Finish {
     fn to_proto(&self) -> FinishProto {
-        let (mut directory, mut spans) = (Vec::new(), Vec::new());
+        let mut directory = Vec::new();
+        let mut spans = Vec::new();
         for chunk in &self.directory {
             directory.put_u64_le(chunk.index.0);
             directory.put_u64_le(chunk.end.0);
@@ -229,7 +235,8 @@ impl Finish {
             spans.put_i64_le(span.compacted.0);
             spans.put_u8(u8::from(span.has_tombstones));
         }
-        let (pass, outcome) = (Some(self.pass.into()), Some(self.outcome.into()));
+        let pass = Some(self.pass.into());
+        let outcome = Some(self.outcome.into());
         FinishProto { pass, outcome, at: self.at.0, directory: directory.into(), spans: spans.into() }
     }
 

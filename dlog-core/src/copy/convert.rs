@@ -57,7 +57,8 @@ pub fn convert(
     class: SizeClass,
 ) -> Result<Converted, Unfit> {
     aborts.sort_unstable();
-    let (mut aborts, mut aborting) = (aborts.into_iter().peekable(), BTreeSet::new());
+    let mut aborts = aborts.into_iter().peekable();
+    let mut aborting = BTreeSet::new();
     let mut converted = Converted { batches: Vec::new(), next: from };
     while let Some(batch) = take_batch(&mut rest) {
         let taken = check(batch).and_then(|header| {

@@ -185,7 +185,8 @@ impl<'a> Cursor<'a> {
     /// Doesn't recurse, so no depth of nesting overflows the stack.
     #[inline(never)]
     fn any_value(&mut self) -> Option<&'a str> {
-        let (start, mut closers) = (self.at, Vec::new());
+        let start = self.at;
+        let mut closers = Vec::new();
         loop {
             if closers.last() == Some(&b'}') {
                 self.name()?;

@@ -77,7 +77,8 @@ impl Scan<'_> {
     /// # Errors
     /// If it can't move beyond `from`. A later obstacle only ends the scan there.
     pub fn run(&self, batches: &[Bytes], from: Offset) -> Result<Scanned, Unscannable> {
-        let (mut scanned, mut work) = (Scanned { next: from, ..Scanned::default() }, 0);
+        let mut scanned = Scanned { next: from, ..Scanned::default() };
+        let mut work = 0;
         for batch in batches {
             if work >= WORK_BYTES {
                 return Ok(scanned);
@@ -109,7 +110,8 @@ impl Scan<'_> {
     }
 
     fn scan_records(&self, batch: &Bytes, mut records: Records, scanned: &mut Scanned) -> Result<bool, Unscannable> {
-        let (header, bytes) = (*records.header(), records.bytes().clone());
+        let header = *records.header();
+        let bytes = records.bytes().clone();
         let source = Source { header, bytes: &bytes, omits_values: self.selection.omits_values };
         let mut run = Run::default();
         while let Some((span, timestamp)) = records.next_span().transpose()? {
@@ -132,7 +134,8 @@ impl Scan<'_> {
     }
 
     fn matches(&self, span: &RecordSpan, bytes: &[u8]) -> bool {
-        let (key, value) = (span.key().map(|key| &bytes[key]), span.value().map(|value| &bytes[value]));
+        let key = span.key().map(|key| &bytes[key]);
+        let value = span.value().map(|value| &bytes[value]);
         self.selection.filter.matches_parts(key, value, span.headers(bytes))
     }
 

@@ -134,8 +134,8 @@ impl AbortIndex {
             least_first: Offset(list.least_first),
             last_marker: Offset(list.last_marker),
         };
-        let (lists, recent): (Vec<_>, _) =
-            (proto.lists.iter().map(list).collect(), AbortProto::checked(&proto.recent)?);
+        let lists: Vec<_> = proto.lists.iter().map(list).collect();
+        let recent = AbortProto::checked(&proto.recent)?;
         let markers = lists.iter().map(|list| list.last_marker).chain(recent.iter().map(|abort| abort.marker));
         if !markers.is_sorted_by(|a, b| a < b) || lists.iter().any(|list| list.index >= LogIndex::MAX) {
             return Err(EntryError::Invalid("the lists of aborts are not in order"));

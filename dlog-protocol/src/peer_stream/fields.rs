@@ -99,7 +99,8 @@ impl Fields {
 
     /// `head`, and then the encoded fields, for a vectored write.
     pub fn slices<'a>(&'a self, head: &'a [u8]) -> Vec<IoSlice<'a>> {
-        let (mut slices, mut done) = (Vec::with_capacity(2 + 2 * self.shared.len()), 0);
+        let mut slices = Vec::with_capacity(2 + 2 * self.shared.len());
+        let mut done = 0;
         slices.push(IoSlice::new(head));
         for (at, value) in &self.shared {
             slices.extend([IoSlice::new(&self.copied[done..*at]), IoSlice::new(value)]);

@@ -28,7 +28,8 @@ impl ClientExchange {
     /// # Errors
     /// If the server's first message is malformed, lacks the nonce, or asks for a weak hash.
     pub fn prove(self, challenge: &[u8], password: &str) -> Result<(String, String), Malformed> {
-        let (mechanism, challenge) = (self.mechanism, str::from_utf8(challenge).map_err(|_| Malformed)?);
+        let mechanism = self.mechanism;
+        let challenge = str::from_utf8(challenge).map_err(|_| Malformed)?;
         let [nonces, salt, iterations] = attributes(challenge, ['r', 's', 'i'])?;
         let (Ok(salt), Ok(iterations)) = (BASE64.decode(salt), iterations.parse()) else { return Err(Malformed) };
         if !nonces.starts_with(&self.nonce) || !(*ITERATIONS.start()..=ITERATIONS_MAX).contains(&iterations) {

@@ -60,7 +60,8 @@ impl Credential {
     /// The message that gives it to a user.
     pub fn for_user(self, user: &str) -> NewPassword {
         let [salt, stored_key, server_key] = [self.salt, self.stored_key, self.server_key].map(Into::into);
-        let (user, mechanism) = (user.to_owned(), self.mechanism.name().to_owned());
+        let user = user.to_owned();
+        let mechanism = self.mechanism.name().to_owned();
         NewPassword { user, mechanism, iterations: self.iterations, salt, stored_key, server_key }
     }
 }
@@ -126,12 +127,13 @@ impl ServerExchange {
     /// The server's last message; `None` unless the client's second one proves the password.
     pub fn finish(&self, credential: &Credential, second: &[u8]) -> Option<String> {
         let (second, proof) = str::from_utf8(second).ok()?.rsplit_once(",p=")?;
-        let ([binding, nonces], proof) = (attributes(second, ['c', 'r']).ok()?, BASE64.decode(proof).ok()?);
+        let [binding, nonces] = attributes(second, ['c', 'r']).ok()?;
+        let proof = BASE64.decode(proof).ok()?;
         // librdkafka before 2.6.1 puts its own nonce in front once more.
         let has_nonces =
             nonces.strip_suffix(&self.nonces).is_some_and(|front| ["", &self.client_nonce].contains(&front));
-        let (mechanism, exchange) =
-            (credential.mechanism, format!("{},{},{second}", self.bare, self.challenge(credential)));
+        let mechanism = credential.mechanism;
+        let exchange = format!("{},{},{second}", self.bare, self.challenge(credential));
         let is_of_this_exchange =
             has_nonces && binding == BASE64.encode(&self.header) && proof.len() == mechanism.hash_bytes();
         let is_proved = is_of_this_exchange

@@ -76,7 +76,8 @@ pub fn last_end(pem: &str) -> Result<Timestamp, TlsError> {
 /// verifier knows only that it has found no path to a CA.
 pub fn explain(error: TlsError, ca: &[u8], chain: &[u8]) -> TlsError {
     let (Ok(trusted), Ok(chain)) = (Fields::of_all(ca), Fields::of_all(chain)) else { return error };
-    let (first, last) = (&chain[0], &chain[chain.len() - 1]);
+    let first = &chain[0];
+    let last = &chain[chain.len() - 1];
     let is_issued_by_trusted = |link: &Fields| trusted.iter().any(|ca| ca.subject == link.issuer);
     let why = if first.is_ca && !last.is_ca {
         format!("its chain is in the wrong order: {:?} must come first, and the CAs after it", last.subject)
@@ -104,7 +105,7 @@ fn decode(der: &[u8]) -> der::Result<Fields> {
     let fields = certificate.tbs_certificate();
     let names = fields.get_extension::<SubjectAltName>()?.map(|(_, names)| names.0).unwrap_or_default();
     let is_single = fields.subject().iter().filter(|part| part.oid == COMMON_NAME).count() == 1;
-    let common_name = fields.subject().common_name().ok().flatten().filter(|_| is_single);
+    let common_name = if is_single { fields.subject().common_name().ok().flatten() } else { None };
     Ok(Fields {
         common_name: common_name.map(|name| name.value().into_owned()),
         from: timestamp(fields.validity().not_before),

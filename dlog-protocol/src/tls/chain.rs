@@ -35,7 +35,8 @@ impl Chain {
     pub(crate) fn new(certificates: &[CertificateDer<'static>]) -> Option<Chain> {
         let (first, others) = certificates.split_first()?;
         let key = ParsedCertificate::try_from(first).ok()?.subject_public_key_info();
-        let (fingerprint, digest) = (Fingerprint(Sha256::digest(key).into()), Sha256::digest(first).into());
+        let fingerprint = Fingerprint(Sha256::digest(key).into());
+        let digest = Sha256::digest(first).into();
         Some(Chain { first: first.clone(), others: others.to_vec(), fingerprint, digest })
     }
 

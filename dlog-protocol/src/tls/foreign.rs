@@ -41,9 +41,10 @@ impl ForeignClient {
         };
         let config = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
         let config = config.map_err(|error| TlsError::new("TLS", error))?;
-        let config = match checks_name {
-            true => config.with_root_certificates(roots),
-            false => config.dangerous().with_custom_certificate_verifier(Arc::new(AnyName(Some(roots)))),
+        let config = if checks_name {
+            config.with_root_certificates(roots)
+        } else {
+            config.dangerous().with_custom_certificate_verifier(Arc::new(AnyName(Some(roots))))
         };
         Ok(ForeignClient(Arc::new(with_own(config, own)?)))
     }
@@ -72,8 +73,8 @@ impl ServerCertVerifier for AnyName {
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
         if let Some(roots) = &self.0 {
-            let (first, algorithms) =
-                (ParsedCertificate::try_from(first)?, provider().signature_verification_algorithms);
+            let first = ParsedCertificate::try_from(first)?;
+            let algorithms = provider().signature_verification_algorithms;
             verify_server_cert_signed_by_trust_anchor(&first, roots, others, now, algorithms.all)?;
         }
         Ok(ServerCertVerified::assertion())

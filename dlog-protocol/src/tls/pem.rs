@@ -44,10 +44,10 @@ pub fn private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, TlsError> {
     let text = unmarked(pem);
     // The parser's error may quote the key.
     PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|_| {
-        let why = match ["BEGIN ENCRYPTED PRIVATE KEY", "Proc-Type: 4,ENCRYPTED"].iter().any(|mark| text.contains(mark))
-        {
-            true => "it has a passphrase; write it without one: `openssl pkey -in KEY -out NEW`".to_owned(),
-            false => other_encoding(pem, "pkey").unwrap_or_else(|| "it is no private key in PEM form".to_owned()),
+        let why = if ["BEGIN ENCRYPTED PRIVATE KEY", "Proc-Type: 4,ENCRYPTED"].iter().any(|mark| text.contains(mark)) {
+            "it has a passphrase; write it without one: `openssl pkey -in KEY -out NEW`".to_owned()
+        } else {
+            other_encoding(pem, "pkey").unwrap_or_else(|| "it is no private key in PEM form".to_owned())
         };
         TlsError::new("the key", why)
     })

@@ -252,7 +252,8 @@ impl Draft {
     }
 
     fn revoke_grant(&mut self, grant: &Grant) -> Result<(), Rejection> {
-        let (user, rights) = (&grant.user, self.rights_for(grant)?);
+        let user = &grant.user;
+        let rights = self.rights_for(grant)?;
         if !rights.remove(grant) {
             let describe = text::command("dlog user describe", &[user], "");
             return Err(invalid(format!("{user} has no grant \"{grant}\"; `{describe}` shows its grants")));

@@ -103,7 +103,8 @@ impl Rights {
     /// is no prefix shows how long the next one can be at most.
     fn on_prefixes(&self, resource: Resource, name: &str) -> Operations {
         let Some(prefixes) = self.0.get(&(resource, true)) else { return 0 };
-        let (mut found, mut end) = (0, Bound::Included(name));
+        let mut found = 0;
+        let mut end = Bound::Included(name);
         while let Some((key, held)) = prefixes.range::<str, _>((Bound::Unbounded, end)).next_back() {
             let shared = key.bytes().zip(name.bytes()).take_while(|(a, b)| a == b).count();
             if shared == key.len() {

@@ -32,7 +32,9 @@ impl Catalogue {
         changes: &mut Changes,
     ) -> Result<CommandOutcome, Rejection> {
         let info = self.topics.find(&add.namespace, &add.name, add.topic)?;
-        let (topic, before, replicas) = (info.topic, info.partitions, info.replicas);
+        let topic = info.topic;
+        let before = info.partitions;
+        let replicas = info.replicas;
         if info.first_log.kind() == LogKind::Coordinator {
             let message = format!("the topic {} keeps consumer groups: its partitions stay as many", info.name);
             return Err(Rejection::new(RejectionCode::InvalidTopicName, message));

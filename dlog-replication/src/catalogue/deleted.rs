@@ -51,7 +51,8 @@ impl DeletedLogs {
     /// Adds the logs of a topic that is deleted at `index`, which must be greater than all earlier
     /// ones. Adjacent runs are merged.
     pub(crate) fn insert(&mut self, logs: Range<LogId>, index: LogIndex, changes: &mut Changes) {
-        let (mut first, mut end) = (logs.start, logs.end);
+        let mut first = logs.start;
+        let mut end = logs.end;
         if let Some((&before, run)) = self.runs.range(..first).next_back()
             && run.end == first
         {

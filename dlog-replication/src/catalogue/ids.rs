@@ -149,7 +149,10 @@ impl Ids {
     }
 
     fn first_producer(&self, cluster: Option<[u8; 16]>) -> ProducerId {
-        cluster.filter(|_| self.next_producer.is_counted()).map_or(self.next_producer, Ids::first_random_producer)
+        match cluster {
+            Some(cluster) if self.next_producer.is_counted() => Ids::first_random_producer(cluster),
+            _ => self.next_producer,
+        }
     }
 
     fn first_random_producer(cluster: [u8; 16]) -> ProducerId {

@@ -62,12 +62,11 @@ impl Catalogue {
             );
             return Err(Rejection::new(RejectionCode::InvalidArgument, message));
         }
-        match self.nodes.iter().any(|info| info.node != node && info.may_lead()) {
-            true => Ok(()),
-            false => {
-                let message = format!("without node {name} no node could lead anything; undrain another one first");
-                Err(Rejection::new(RejectionCode::Unsafe, message))
-            }
+        if self.nodes.iter().any(|info| info.node != node && info.may_lead()) {
+            Ok(())
+        } else {
+            let message = format!("without node {name} no node could lead anything; undrain another one first");
+            Err(Rejection::new(RejectionCode::Unsafe, message))
         }
     }
 

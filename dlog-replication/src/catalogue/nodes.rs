@@ -229,7 +229,8 @@ impl Nodes {
             let message = format!("a bootstrap set has 1 to {NODES_MAX} nodes, this one has {}", members.len());
             return Err(Rejection::new(RejectionCode::InvalidNode, message));
         }
-        let (mut ids, mut names) = (BTreeSet::new(), BTreeSet::new());
+        let mut ids = BTreeSet::new();
+        let mut names = BTreeSet::new();
         let mut infos = Vec::with_capacity(members.len());
         for member in members {
             let node = NodeId(member.node);

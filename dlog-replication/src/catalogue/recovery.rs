@@ -128,7 +128,9 @@ impl Recovery {
     }
 
     fn edit_partition(&self, value: &mut PartitionValue, level: u32) {
-        if let Some(gap) = self.gaps.get(&LogId(value.log)).filter(|_| level >= LEVEL_OF_RECOVERY_GAPS) {
+        if let Some(gap) = self.gaps.get(&LogId(value.log))
+            && level >= LEVEL_OF_RECOVERY_GAPS
+        {
             let mut gaps = RecoveryGaps::of_bounds(&value.gaps);
             gaps.push(gap.clone());
             value.gaps = gaps.bounds();

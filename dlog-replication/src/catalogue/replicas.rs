@@ -39,9 +39,10 @@ impl Catalogue {
         }
         // A cluster that has lost nodes may have too few even for a lower number.
         let nodes = self.nodes.takers() as u32;
-        match replicas > topic.replicas && replicas > nodes {
-            true => Err(refuse_placement(PlacementError::NotEnoughNodes { replicas, nodes })),
-            false => Ok(()),
+        if replicas > topic.replicas && replicas > nodes {
+            Err(refuse_placement(PlacementError::NotEnoughNodes { replicas, nodes }))
+        } else {
+            Ok(())
         }
     }
 }

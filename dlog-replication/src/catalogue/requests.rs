@@ -72,6 +72,7 @@ impl Requests {
 }
 
 fn put(index: LogIndex, id: CommandId, outcome: &CommandOutcome, changes: &mut Changes) {
-    let (id_high, id_low) = ((id.0 >> 64) as u64, id.0 as u64);
+    let id_high = (id.0 >> 64) as u64;
+    let id_low = id.0 as u64;
     changes.put(Key::Request(index), &RequestValue { id_high, id_low, outcome: Some(outcome.into()) });
 }

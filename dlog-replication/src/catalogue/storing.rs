@@ -47,7 +47,8 @@ impl Catalogue {
     {
         let mut catalogue = Catalogue { applied, ..Catalogue::default() };
         for (key, value) in entries {
-            let (key, value) = (key.as_ref(), value.as_ref());
+            let key = key.as_ref();
+            let value = value.as_ref();
             let shown = || key.escape_ascii().to_string();
             let parsed = Key::decode(key).ok_or_else(|| LoadError::Key { key: shown() })?;
             catalogue.load_entry(parsed, value).map_err(|reason| LoadError::Value { key: shown(), reason })?;

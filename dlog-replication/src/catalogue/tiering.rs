@@ -53,9 +53,12 @@ impl Catalogue {
     }
 
     pub(super) fn check_tiering(&self) -> Result<(), String> {
-        let is_possible = |info: &&TopicInfo| match info.was_tiered {
-            true => self.tier_store.is_some() && !info.left_compaction && !info.settings.cleanup_policy().compacts(),
-            false => !info.settings.remote_storage(),
+        let is_possible = |info: &&TopicInfo| {
+            if info.was_tiered {
+                self.tier_store.is_some() && !info.left_compaction && !info.settings.cleanup_policy().compacts()
+            } else {
+                !info.settings.remote_storage()
+            }
         };
         match self.topics().find(|info| !is_possible(info)) {
             Some(info) => Err(format!("the tiering of topic {} is not possible", info.topic)),
@@ -67,7 +70,8 @@ impl Catalogue {
 impl TopicInfo {
     /// The topic with new settings, in a catalogue of this level.
     pub(super) fn with_settings(&self, settings: TopicSettings, level: u32) -> Result<TopicInfo, Rejection> {
-        let (name, compacts) = (&self.name, settings.cleanup_policy().compacts());
+        let name = &self.name;
+        let compacts = settings.cleanup_policy().compacts();
         // Below that level the policy has no effect, and older versions don't store the flag.
         let has_compacted = self.settings.cleanup_policy().compacts() && level >= LEVEL_OF_COMPACTION;
         let left_compaction = self.left_compaction || (has_compacted && !compacts);

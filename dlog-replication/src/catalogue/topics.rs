@@ -177,9 +177,10 @@ pub(crate) fn check_create(
         return reject(RejectionCode::InvalidTopicName, message);
     }
     if topics.by_name.contains_key(&name) {
-        return match create.if_not_exists {
-            true => Ok(None),
-            false => reject(RejectionCode::TopicExists, format!("the topic {name} exists already")),
+        return if create.if_not_exists {
+            Ok(None)
+        } else {
+            reject(RejectionCode::TopicExists, format!("the topic {name} exists already"))
         };
     }
     let partitions = create.partitions.max(1);
@@ -363,7 +364,9 @@ impl Topics {
 
     /// Sets the preferred leader of a partition. It may be the preferred one already.
     pub(crate) fn prefer(&mut self, prefer: &PreferLeader, changes: &mut Changes) -> Result<CommandOutcome, Rejection> {
-        let (topic, index, node) = (TopicId(prefer.topic), PartitionIndex(prefer.partition), NodeId(prefer.node));
+        let topic = TopicId(prefer.topic);
+        let index = PartitionIndex(prefer.partition);
+        let node = NodeId(prefer.node);
         let Some(partition) = self.partitions.get_mut(&(topic, index)) else {
             let message = format!("there is no partition {index} of a topic with id {topic}; was it deleted?");
             return Err(Rejection::new(RejectionCode::UnknownTopic, message));
@@ -451,9 +454,10 @@ impl Topics {
             self.check_partition(partition, nodes, ids, applied)
                 .map_err(|reason| format!("partition {}/{}: {reason}", partition.topic, partition.index))?;
         }
-        match self.by_node.values().map(BTreeMap::len).sum::<usize>() == replicas {
-            true => Ok(()),
-            false => Err("two partitions have one replica".to_owned()),
+        if self.by_node.values().map(BTreeMap::len).sum::<usize>() == replicas {
+            Ok(())
+        } else {
+            Err("two partitions have one replica".to_owned())
         }
     }
 
@@ -500,12 +504,13 @@ impl Topics {
         if !partition.intended.contains(&partition.preferred) {
             return Err("its preferred leader is none of its replicas");
         }
-        match partition.added_at > partition.intent
+        if partition.added_at > partition.intent
             || partition.intent > applied
             || partition.confirmed_intent > partition.intent
         {
-            true => Err("its intent is of the future"),
-            false => Ok(()),
+            Err("its intent is of the future")
+        } else {
+            Ok(())
         }
     }
 }

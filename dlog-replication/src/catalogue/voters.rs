@@ -137,9 +137,10 @@ impl MetadataVoters {
         if distinct.len() != self.intended.len() || self.intended.iter().any(|node| nodes.get(*node).is_none()) {
             return Err("a voter of the metadata group is not known, or stands twice".to_owned());
         }
-        match self.intent > applied || self.confirmed_intent > self.intent {
-            true => Err("the intent for the metadata group's voters is of the future".to_owned()),
-            false => Ok(()),
+        if self.intent > applied || self.confirmed_intent > self.intent {
+            Err("the intent for the metadata group's voters is of the future".to_owned())
+        } else {
+            Ok(())
         }
     }
 }

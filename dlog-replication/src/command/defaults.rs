@@ -86,7 +86,8 @@ impl SetTopicDefaults {
         let replication = ReplicationSettings::requested(&mut normal)?;
         // One replica meets every guarantee. The catalogue checks them against the real number.
         let SettingChanges { settings, defaults, .. } = SettingChanges::requested(&normal, 1, crate::LEVEL)?;
-        let (removed, only_first) = (defaults, false);
+        let removed = defaults;
+        let only_first = false;
         Ok(SetTopicDefaults { partitions, replicas, settings, removed, only_first, expirations, replication })
     }
 }

@@ -57,11 +57,10 @@ fn without_leader(
     let down: BTreeSet<ReplicaId> = partition.intended.iter().copied().filter(|replica| !is_up(&replica)).collect();
     let detail =
         format!("it has no leader; {up} of its {} replicas are on nodes that answer", partition.intended.len());
-    let next = match down.is_empty() {
-        true => {
-            "wait for an election (dlog cluster health --wait); if it persists, check the logs of its nodes".to_owned()
-        }
-        false => format!("start {} again", names(catalogue, &down)),
+    let next = if down.is_empty() {
+        "wait for an election (dlog cluster health --wait); if it persists, check the logs of its nodes".to_owned()
+    } else {
+        format!("start {} again", names(catalogue, &down))
     };
     Reason::new("no_leader", subject, detail, next)
 }
@@ -75,19 +74,18 @@ fn under_replicated(
 ) -> Reason {
     let behind: BTreeSet<ReplicaId> =
         partition.intended.iter().copied().filter(|replica| !in_sync.contains(replica)).collect();
-    let detail = match behind.is_empty() {
-        true => format!("{} of {wanted} replicas are in sync", in_sync.len()),
-        false => format!("{} of {wanted} replicas are in sync; missing: {}", in_sync.len(), names(catalogue, &behind)),
+    let detail = if behind.is_empty() {
+        format!("{} of {wanted} replicas are in sync", in_sync.len())
+    } else {
+        format!("{} of {wanted} replicas are in sync; missing: {}", in_sync.len(), names(catalogue, &behind))
     };
-    let next = match behind.is_empty() {
-        true => {
-            format!(
-                "wait while replicas are added (dlog cluster health --wait); that needs {wanted} nodes that \
+    let next = if behind.is_empty() {
+        format!(
+            "wait while replicas are added (dlog cluster health --wait); that needs {wanted} nodes that \
                      answer, and `dlog serve --join` adds one"
-            )
-        }
-        false => "wait if a node has just started (dlog cluster health --wait), else start the nodes that are down"
-            .to_owned(),
+        )
+    } else {
+        "wait if a node has just started (dlog cluster health --wait), else start the nodes that are down".to_owned()
     };
     Reason::new("under_replicated", subject, detail, next)
 }

@@ -11,7 +11,8 @@ const CODE: &str = "rack_crowded";
 
 /// One warning for the metadata group, and one for each topic.
 pub(super) fn crowded(catalogue: &Catalogue) -> Vec<Reason> {
-    let (best, mut warnings) = (BestSpread::of(catalogue), Reasons::default());
+    let best = BestSpread::of(catalogue);
+    let mut warnings = Reasons::default();
     let voters = &catalogue.metadata_voters().intended;
     if best.improves_on(voters) {
         let detail = format!("the metadata group's voters share racks{}", effect(best.racks.stopping(voters), "it"));

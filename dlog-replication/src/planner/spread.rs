@@ -49,7 +49,8 @@ impl Planner<'_> {
         crowded.retain(|partition| self.is_free(partition));
         crowded.sort_by_key(|partition| (!partition.log.has_state(), self.seen.led[&partition.log].bytes));
         for partition in crowded.into_iter().take(self.at_once.saturating_sub(self.under_way)) {
-            let (nodes, racks) = (partition.nodes(), &self.destinations.racks);
+            let nodes = partition.nodes();
+            let racks = &self.destinations.racks;
             let leaver = partition.intended.iter().copied().max_by_key(|replica| {
                 let node = replica.node();
                 (racks.beside(node, &nodes), self.load.replicas(node), Reverse(*replica == partition.preferred))

@@ -29,7 +29,7 @@ impl TopicSettings {
 
     /// How the leader compresses uncompressed batches.
     pub fn compression(&self) -> Codec {
-        self.given_codec().filter(|_| self.is_activated(COMPRESSION)).unwrap_or(Codec::None)
+        if self.is_activated(COMPRESSION) { self.given_codec().unwrap_or(Codec::None) } else { Codec::None }
     }
 
     /// The inactive settings, with their values.

@@ -72,7 +72,8 @@ impl TopicSettings {
         replicas: u32,
         level: u32,
     ) -> Result<SettingChanges, SettingError> {
-        let (mut config, mut inherited) = (config.clone(), Vec::new());
+        let mut config = config.clone();
+        let mut inherited = Vec::new();
         let mut source = self.clone();
         if let Some(values) = config.get(VALUES) {
             source.put_text(VALUES, values);

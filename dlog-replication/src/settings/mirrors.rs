@@ -41,7 +41,10 @@ impl TopicSettings {
     /// Only a mirror names `mirror.source` together with `mirror.own`. It changes none of the
     /// operator's settings but those that it lists itself, even if it hasn't seen them yet.
     pub(super) fn track_own(&mut self, before: &TopicSettings, changes: &SettingChanges) {
-        let Some(mut own) = before.own_of_mirror().filter(|_| before.mirrors().is_some()) else { return };
+        let Some(mut own) = before.own_of_mirror() else { return };
+        if before.mirrors().is_none() {
+            return;
+        }
         let changed = changes.settings.all_own().map(|(setting, _)| setting);
         let reset = changes.defaults.iter().filter_map(|name| Setting::named(name).ok());
         match changes.settings.own_of_mirror() {

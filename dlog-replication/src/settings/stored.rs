@@ -142,9 +142,9 @@ impl TopicSettings {
         if let Some(tag) = setting.field {
             self.set_field(tag, number.unwrap_or(0));
         }
-        match value.filter(|_| number.is_none()) {
-            Some(value) => self.further.insert(setting.name.to_owned(), value),
-            None => self.further.remove(setting.name),
+        match value {
+            Some(value) if number.is_none() => self.further.insert(setting.name.to_owned(), value),
+            _ => self.further.remove(setting.name),
         };
     }
 
@@ -173,7 +173,7 @@ impl TopicSettings {
 
     /// The source of a mirror that is promoted.
     pub fn promoted_from(&self) -> Option<&str> {
-        copy::source(&self.further).filter(|_| self.mirrors().is_none())
+        if self.mirrors().is_none() { copy::source(&self.further) } else { None }
     }
 
     /// The value of a setting without a field of its own, if it is set.

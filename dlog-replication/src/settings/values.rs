@@ -94,9 +94,10 @@ impl Number {
         let least = if self.unlimited.is_some() { self.range.0.max(0) } else { self.range.0 };
         let to = if self.range.1 == i64::MAX { String::new() } else { format!(" to {}", show(self.range.1)) };
         let or = if self.unlimited.is_some() { ", or unlimited" } else { "" };
-        let limits = match self.limits == self.range {
-            true => String::new(),
-            false => format!("; it takes effect from {} to {}", show(self.limits.0), show(self.limits.1)),
+        let limits = if self.limits == self.range {
+            String::new()
+        } else {
+            format!("; it takes effect from {} to {}", show(self.limits.0), show(self.limits.1))
         };
         format!("{kind} from {}{to}{bare}{or}{limits}", show(least))
     }

@@ -132,7 +132,8 @@ pub fn run(args: DevArgs) -> anyhow::Result<Exit> {
 }
 
 fn name_ignored_variables() {
-    let (present, own) = (variables::present(), variables::read_by::<DevArgs>());
+    let present = variables::present();
+    let own = variables::read_by::<DevArgs>();
     let mut ignored = variables::read_by::<ServeArgs>();
     ignored.retain(|name| present.contains(name) && !own.contains(name));
     if !ignored.is_empty() {
@@ -222,9 +223,10 @@ fn other_ports(error: anyhow::Error) -> anyhow::Error {
     let taken = |cause: &(dyn std::error::Error + 'static)| {
         cause.downcast_ref::<std::io::Error>().is_some_and(|error| error.kind() == std::io::ErrorKind::AddrInUse)
     };
-    match error.chain().any(taken) {
-        true => error.context("a port is taken; `dlog dev --port-base 17410` uses others"),
-        false => error,
+    if error.chain().any(taken) {
+        error.context("a port is taken; `dlog dev --port-base 17410` uses others")
+    } else {
+        error
     }
 }
 

@@ -49,7 +49,8 @@ pub fn explain(mut error: Error, tree: &Command, args: &[OsString]) -> Error {
     let refused = error.get(ContextKind::InvalidSubcommand).or(error.get(ContextKind::InvalidArg));
     let Some(ContextValue::String(refused)) = refused else { return error };
     let word = refused.split(' ').next().unwrap_or_default();
-    let (mut command, mut typed) = (tree, String::new());
+    let mut command = tree;
+    let mut typed = String::new();
     for arg in args.iter().skip(1).map_while(|arg| arg.to_str()) {
         let Some(deeper) = command.find_subcommand(arg) else { break };
         command = deeper;

@@ -91,7 +91,10 @@ impl Printer {
 
     fn frame(&mut self, at: &FrameAt<'_>) {
         let frame = at.frame;
-        let (index, term, offset, count) = (frame.index, frame.term, frame.base_offset, frame.record_count);
+        let index = frame.index;
+        let term = frame.term;
+        let offset = frame.base_offset;
+        let count = frame.record_count;
         let place = if at.position > 0 { format!("{}:{}", at.path, at.position) } else { at.path.to_string() };
         self.line(format_args!(
             "index {index}  term {term}  {:?}  offset {offset}  records {count}  bytes {}  {place}",
@@ -137,8 +140,8 @@ fn segment(args: &InspectArgs) -> anyhow::Result<Exit> {
     let mut printer = Printer::new(json);
     let report = inspect::segment(&disk, &name, &mut |at| printer.frame(&at)).map_err(place::plain)?;
     let first = report.header.map(|header| header.start.index.next().0);
-    let summary = match json {
-        true => json!({
+    let summary = if json {
+        json!({
             "first_index": first,
             "last_index": report.last_index.0,
             "log_end": report.next_offset.0,
@@ -149,15 +152,16 @@ fn segment(args: &InspectArgs) -> anyhow::Result<Exit> {
             "replica": report.header.map(|header| header.identity.replica.0),
             "generation": report.header.map(|header| header.generation),
         })
-        .to_string(),
-        false => format!(
+        .to_string()
+    } else {
+        format!(
             "{} frames up to index {}, next offset {}, {} bytes, {} damaged",
             report.frames,
             report.last_index,
             report.next_offset,
             report.bytes,
             report.damage.len()
-        ),
+        )
     };
     printer.finish(&summary)?;
     Ok(report_damage(&report.damage))
@@ -169,15 +173,17 @@ fn journal(args: &InspectArgs) -> anyhow::Result<Exit> {
     let json = args.output.is_json();
     let mut printer = Printer::new(json);
     let report = inspect::journal(&disk, &name, shard, None, &mut |group, writes| {
-        let (number, position, bytes) = (group.number, group.position, group.bytes);
+        let number = group.number;
+        let position = group.position;
+        let bytes = group.bytes;
         printer.line(format_args!("group {number}  at {position}  bytes {bytes}  writes {}", writes.len()));
         for write in writes {
             print_write(&mut printer, write);
         }
     });
     let report = report.map_err(place::plain)?;
-    let summary = match json {
-        true => json!({
+    let summary = if json {
+        json!({
             "generation": report.generation,
             "groups": report.groups,
             "first_group": report.numbers.map(|(first, _)| first),
@@ -187,15 +193,16 @@ fn journal(args: &InspectArgs) -> anyhow::Result<Exit> {
             "sealed": report.sealed,
             "damaged": report.damage.len(),
         })
-        .to_string(),
-        false => format!(
+        .to_string()
+    } else {
+        format!(
             "{} groups with {} frames, used up to byte {}{}, {} damaged",
             report.groups,
             report.frames,
             report.end,
             if report.sealed { ", sealed" } else { "" },
             report.damage.len()
-        ),
+        )
     };
     printer.finish(&summary)?;
     Ok(report_damage(&report.damage))
@@ -208,15 +215,18 @@ fn ids(path: &Path, output: Output) -> anyhow::Result<Exit> {
     }
     let seconds = std::fs::metadata(path)?.len();
     let time = ceiling_time(seconds).0;
-    match output.is_json() {
-        true => out::json(&json!({"seconds": seconds, "time": time}))?,
-        false => out::line(&format!("all ids are before {} (second {seconds})", units::show_time(time)))?,
+    if output.is_json() {
+        out::json(&json!({"seconds": seconds, "time": time}))?;
+    } else {
+        out::line(&format!("all ids are before {} (second {seconds})", units::show_time(time)))?;
     }
     Ok(Exit::Done)
 }
 
 fn print_frame(printer: &mut Printer, frame: &FrameHeader, place: &str) {
-    let (index, term, offset) = (frame.index, frame.term, frame.base_offset);
+    let index = frame.index;
+    let term = frame.term;
+    let offset = frame.base_offset;
     printer.line(format_args!(
         "    append index {index}  term {term}  {:?}  offset {offset}  records {}  bytes {}{place}",
         frame.kind, frame.record_count, frame.payload_bytes
@@ -224,7 +234,9 @@ fn print_frame(printer: &mut Printer, frame: &FrameHeader, place: &str) {
 }
 
 fn print_write(printer: &mut Printer, write: &ReplicaWrite) {
-    let (log, replica, commit) = (write.log, write.replica, write.commit);
+    let log = write.log;
+    let replica = write.replica;
+    let commit = write.commit;
     printer.line(format_args!("  log {log}  replica {replica}  commit {commit}"));
     for op in &write.ops {
         match op {
@@ -262,9 +274,10 @@ fn log(args: &InspectArgs, journal_dirs: &[PathBuf]) -> anyhow::Result<Exit> {
     let place = LogPlace { root: String::new(), ..log_place };
     let report = inspect::log(&disk, &place, identity.cluster, &mut |at| printer.frame(&at)).map_err(place::plain)?;
     let tier = tiered(&report).map(|(end, floor)| format!("tiered end at offset {end}, floor at offset {floor}\n"));
-    let summary = match json {
-        true => log_json(&report).to_string(),
-        false => format!(
+    let summary = if json {
+        log_json(&report).to_string()
+    } else {
+        format!(
             "indexes {} to {}, offsets {} to {} (exclusive), high watermark at index {}, {} frames, {} \
              damaged\n\
              {}digest {}",
@@ -277,7 +290,7 @@ fn log(args: &InspectArgs, journal_dirs: &[PathBuf]) -> anyhow::Result<Exit> {
             report.damage.len(),
             tier.unwrap_or_default(),
             report.digest_hex()
-        ),
+        )
     };
     printer.finish(&summary)?;
     Ok(report_damage(&report.damage))
@@ -285,7 +298,8 @@ fn log(args: &InspectArgs, journal_dirs: &[PathBuf]) -> anyhow::Result<Exit> {
 
 /// The tiered end and the floor, if the store has records of this log.
 fn tiered(report: &LogReport) -> Option<(Offset, Offset)> {
-    let (end, floor) = (report.tier.end.next_offset, report.tier.floor.next_offset);
+    let end = report.tier.end.next_offset;
+    let floor = report.tier.floor.next_offset;
     (end > report.log_start).then(|| (end, floor.max(report.log_start)))
 }
 

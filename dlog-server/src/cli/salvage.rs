@@ -26,11 +26,13 @@ fn salvage(args: &BackupArgs) -> anyhow::Result<Exit> {
     let (chosen, left_out) = selection::choose(names, &args.topic, "the data directory")?;
     selection::print_unselected(&left_out);
     let mut backup = NewBackup::create(&args.dir, &remains.cluster.to_string(), &chosen)?;
-    let (mut saved, mut missing) = (Vec::new(), Vec::new());
+    let mut saved = Vec::new();
+    let mut missing = Vec::new();
     for (mut topic, logs) in topics.into_iter().filter(|(topic, _)| chosen.contains(&topic.name)) {
         for (partition, log) in (0..).zip(logs) {
             let file = backup.partition(&TopicName::new(&topic.name)?, partition)?;
-            let (subject, log) = (format!("{}/{partition}", topic.name), remains.merged(log)?);
+            let subject = format!("{}/{partition}", topic.name);
+            let log = remains.merged(log)?;
             let log = log.map_err(|fork| anyhow!("in {subject}, {fork}; {EACH_SIDE}, into an empty folder"))?;
             copying::copy(&log, file, &mut topic)?;
             missing.extend(log.forked_aside.iter().map(|node| Missing {

@@ -26,10 +26,9 @@ pub fn run(args: ServeArgs) -> anyhow::Result<Exit> {
 }
 
 fn serve(args: ServeArgs) -> anyhow::Result<Exit> {
-    let config = args.into_config().map_err(|error| match error.is::<StartError>() {
-        true => error,
-        false => ExitError::usage(format!("{error:#}")),
-    })?;
+    let config = args
+        .into_config()
+        .map_err(|error| if error.is::<StartError>() { error } else { ExitError::usage(format!("{error:#}")) })?;
     let threads = socket_threads().min(config.node.memory.socket_threads_max());
     dlog_node::base::limits::check_threads(config.node.shards, threads)?;
     check_writable(&config.node.data_dir)?;

@@ -63,10 +63,7 @@ fn declared(command: &Command, words: &[OsString], flag: &str) -> Option<String>
 /// The tree of commands without these variables.
 fn without(command: Command, unwanted: &dyn Fn(&OsStr) -> bool) -> Command {
     command
-        .mut_args(|arg| match arg.get_env().is_some_and(unwanted) {
-            true => arg.env(None::<&'static str>),
-            false => arg,
-        })
+        .mut_args(|arg| if arg.get_env().is_some_and(unwanted) { arg.env(None::<&'static str>) } else { arg })
         .mut_subcommands(|subcommand| without(subcommand, unwanted))
 }
 
@@ -102,7 +99,8 @@ pub fn misplaced(present: &BTreeSet<String>, known: &[String]) -> Vec<String> {
     let short_names = Vec::from_iter(known.iter().map(|name| name.trim_start_matches("DLOG_").to_owned()));
     // Kubernetes sets these for each service.
     let is_of_service = |name: &str| name.contains("_PORT") || name.contains("_SERVICE");
-    let (mut warnings, mut of_kafka) = (Vec::new(), Vec::new());
+    let mut warnings = Vec::new();
+    let mut of_kafka = Vec::new();
     for name in present.iter().filter(|name| !known.contains(name) && !is_of_service(name)) {
         if let Some(near) = name.strip_prefix("DLOG_").and_then(|short| spelling::closest(short, &short_names)) {
             warnings.push(format!("{} is no setting, and is ignored; did you mean DLOG_{near}?", escape(name)));

@@ -113,7 +113,8 @@ impl Services {
         request: Request<Body>,
     ) -> Result<Response<Body>, Status> {
         let (head, body) = request.into_parts();
-        let (method, mut messages) = (method_of(&head), Messages::new(Arc::clone(self.context()), body));
+        let method = method_of(&head);
+        let mut messages = Messages::new(Arc::clone(self.context()), body);
         if method == "Produce" {
             let answers = produce::start(self.log.clone(), ConnectionInfo::of(&head.extensions), caller, messages);
             return Ok(responses::of_channel(answers));

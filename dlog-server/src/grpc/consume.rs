@@ -131,7 +131,8 @@ fn open(
     // Kafka libraries would fail on a filler.
     let filtering = Filtering::of(&input, catalogue.level());
     let needs_fillers = !input.accepts_gaps && filtering.is_none() && headers.contains_key(CLUSTER_ID_HEADER);
-    let (context, topic) = (Arc::clone(context), topic.name.clone());
+    let context = Arc::clone(context);
+    let topic = topic.name.clone();
     let options = RecordOptions { bytes_max: input.max_bytes, needs_fillers, filtering };
     Ok(Consumer { context, reader: PartitionReader::new(&handle, input.isolation), input, caller, topic, options })
 }
@@ -222,10 +223,7 @@ impl Consumer {
 
     /// The offset at which the stream's reads must stop.
     fn bound(&self, progress: &ReplicaProgress) -> Offset {
-        match self.input.past_open_transactions {
-            true => progress.durable_bound,
-            false => self.reader.bound(progress),
-        }
+        if self.input.past_open_transactions { progress.durable_bound } else { self.reader.bound(progress) }
     }
 
     /// Sends an answer without batches, which tells the client that the stream is alive.
@@ -248,7 +246,8 @@ impl Consumer {
     /// Waits until the caller's quota allows a chunk that was read at `from`. If that takes long,
     /// the chunk is dropped and read again, so that it takes no memory meanwhile.
     async fn throttle(&self, chunk: Chunk, from: Offset, answers: &Sender) -> Result<Chunk, Ended> {
-        let (bytes, end) = (chunk.charged_bytes(), chunk.read.next);
+        let bytes = chunk.charged_bytes();
+        let end = chunk.read.next;
         let mut allowed = std::pin::pin!(self.caller.throttle(Direction::Consume, bytes));
         if tokio::time::timeout(SILENCE_MAX, &mut allowed).await.is_ok() {
             return Ok(chunk);
@@ -261,7 +260,8 @@ impl Consumer {
 
     fn answer(&self, batches: Vec<Bytes>, next: Offset) -> ConsumeResponse {
         // Taken after the read, so that it covers every gap in the batches.
-        let (compacted, progress) = (self.reader.replica.compacted(), self.reader.replica.progress());
+        let compacted = self.reader.replica.compacted();
+        let progress = self.reader.replica.progress();
         ConsumeResponse {
             batches,
             next_offset: next.0,
@@ -285,8 +285,8 @@ impl Consumer {
         answers: &Sender,
     ) -> Result<Chunk, Ended> {
         while !self.reader.replica.is_gone() {
-            let (answer, bound) =
-                (Answer::new(self.context.memory(), is_cached), self.bound(&self.reader.replica.progress()));
+            let answer = Answer::new(self.context.memory(), is_cached);
+            let bound = self.bound(&self.reader.replica.progress());
             let rest = self.reader.records(answer, from..bound, until, &self.options).await?;
             let chunk = self.alive(rest, from, answers).await??;
             if chunk.read.next > from {

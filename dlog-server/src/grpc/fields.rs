@@ -46,7 +46,8 @@ pub async fn decoded_bytes(method: &str, message: &Bytes) -> usize {
     if !heavy::is_heavy(light) {
         return light;
     }
-    let (method, message) = (method.to_owned(), message.clone());
+    let method = method.to_owned();
+    let message = message.clone();
     heavy::run_if(true, async move { count(&method, &message, RESERVATION_BYTES_MAX) }).await
 }
 

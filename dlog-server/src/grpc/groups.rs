@@ -23,7 +23,8 @@ impl Groups for GroupsService {
         &self,
         request: Request<Streaming<v1::JoinGroupRequest>>,
     ) -> Result<Response<Self::JoinGroupStream>, Status> {
-        let (caller, mut requests) = (caller(&request), request.into_inner());
+        let caller = caller(&request);
+        let mut requests = request.into_inner();
         let joined = match requests.message().await? {
             Some(first) => self.0.join(caller, first, requests.map_while(Result::ok)).await,
             None => Err(invalid_argument("the call ended before it named a group")),

@@ -58,15 +58,18 @@ impl Health for HealthService {
     async fn watch(&self, request: Request<HealthCheckRequest>) -> Result<Response<Self::WatchStream>, Status> {
         let service = request.into_inner().service;
         let known = is_known(&service);
-        let (readiness, closing) = (Arc::clone(&self.readiness), self.closing.clone());
+        let readiness = Arc::clone(&self.readiness);
+        let closing = self.closing.clone();
         let (sender, receiver) = mpsc::channel(1);
         tokio::spawn(async move {
             let mut last_sent = None;
             loop {
-                let status = match known {
-                    true if closing.is_cancelled() => ServingStatus::NotServing,
-                    true => status(&readiness, &service),
-                    false => ServingStatus::ServiceUnknown,
+                let status = if !known {
+                    ServingStatus::ServiceUnknown
+                } else if closing.is_cancelled() {
+                    ServingStatus::NotServing
+                } else {
+                    status(&readiness, &service)
                 };
                 let changed = last_sent.replace(status) != Some(status);
                 if changed && sender.send(Ok(HealthCheckResponse { status: status.into() })).await.is_err() {

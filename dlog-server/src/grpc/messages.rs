@@ -92,7 +92,8 @@ impl Messages {
 
     /// Reads the prefix of a message, and returns the length in it.
     async fn length(&mut self, bytes_max: usize, memory: &mut Reservation) -> Result<usize, Status> {
-        let (mut prefix, mut has) = ([0; PREFIX_BYTES], 0);
+        let mut prefix = [0; PREFIX_BYTES];
+        let mut has = 0;
         while has < PREFIX_BYTES {
             let part = self.take(PREFIX_BYTES - has, memory).await?;
             prefix[has..has + part.len()].copy_from_slice(&part);
@@ -128,9 +129,10 @@ impl Messages {
             return Err(Status::internal("the call ended in the middle of a message"));
         }
         // An empty slice would keep the buffer of the connection.
-        Ok(match self.unread.len() > bytes_max {
-            true => self.unread.copy_to_bytes(bytes_max),
-            false => std::mem::take(&mut self.unread),
+        Ok(if self.unread.len() > bytes_max {
+            self.unread.copy_to_bytes(bytes_max)
+        } else {
+            std::mem::take(&mut self.unread)
         })
     }
 

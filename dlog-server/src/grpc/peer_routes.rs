@@ -88,7 +88,8 @@ impl Service<Request<Body>> for PeerRoutes {
     }
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
-        let (connection, auth) = (ConnectionInfo::of(request.extensions()), Arc::clone(self.api.auth()));
+        let connection = ConnectionInfo::of(request.extensions());
+        let auth = Arc::clone(self.api.auth());
         if let Err(error) = auth.admit_node(&connection.transport, None) {
             return refuse(&error);
         }

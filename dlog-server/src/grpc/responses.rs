@@ -87,7 +87,8 @@ impl Unary {
     /// The status of a call that failed.
     pub async fn collect(response: Response<Body>) -> Result<Unary, Status> {
         check_status(response.headers())?;
-        let (mut body, mut pieces) = (response.into_body(), VecDeque::new());
+        let mut body = response.into_body();
+        let mut pieces = VecDeque::new();
         while let Some(piece) = next_piece(&mut body).await? {
             pieces.push_back(piece);
         }
@@ -144,8 +145,8 @@ impl Sender {
         patience: Duration,
         kept: impl Unpin + Send + 'static,
     ) -> (Sender, Response<Body>) {
-        let ((parts, mut receiver), (end, mut ended)) =
-            (parts::channel(&context.memory().parts, patience), oneshot::channel());
+        let (parts, mut receiver) = parts::channel(&context.memory().parts, patience);
+        let (end, mut ended) = oneshot::channel();
         let response = response(move |context| {
             let _kept = &kept;
             if let Some(part) = ready!(receiver.poll_recv(context)) {
@@ -186,11 +187,13 @@ pub fn counted(context: &Arc<NodeContext>, response: Response<Body>) -> Response
     if check_status(response.headers()).is_err() {
         return response;
     }
-    let (mut body, (sender, response)) = (response.into_body(), Sender::new(context, UNARY_PATIENCE, ()));
+    let mut body = response.into_body();
+    let (sender, response) = Sender::new(context, UNARY_PATIENCE, ());
     tokio::spawn(async move {
         let all = async {
             while let Some(piece) = next_piece(&mut body).await? {
-                let (context, bytes) = (&sender.context, piece.len());
+                let context = &sender.context;
+                let bytes = piece.len();
                 let mut memory = context.memory().answers.reservation();
                 if bytes > SMALL_PART_BYTES {
                     memory.try_resize(bytes).map_err(|_| to_status(context, no_memory()))?;
@@ -221,9 +224,10 @@ pub fn of_channel<T: Message + 'static>(mut messages: mpsc::Receiver<Result<T, S
                 Poll::Pending => break,
             }
         }
-        match bytes.is_empty() {
-            true => end.take().map_or(Poll::Pending, |end| Poll::Ready(trailers(end))),
-            false => Poll::Ready(Frame::data(bytes.into())),
+        if bytes.is_empty() {
+            end.take().map_or(Poll::Pending, |end| Poll::Ready(trailers(end)))
+        } else {
+            Poll::Ready(Frame::data(bytes.into()))
         }
     })
 }

@@ -25,7 +25,8 @@ pub fn respond<T>(context: &NodeContext, result: Result<T, ErrorDetail>) -> Resu
 
 /// Answers a call with an error, without reading its request.
 pub fn refuse(error: &ErrorDetail) -> ResponseFuture {
-    let (response, is_of_login) = (status::to_status(error).into_http(), error.code == ErrorCode::Unauthenticated);
+    let response = status::to_status(error).into_http();
+    let is_of_login = error.code == ErrorCode::Unauthenticated;
     Box::pin(async move {
         if is_of_login {
             tokio::time::sleep(LOGIN_REFUSAL_DELAY).await;

@@ -192,7 +192,8 @@ async fn check_quorum(client: &mut Client) {
 }
 
 async fn check_quotas(client: &mut Client, user: &str) {
-    let (produce, consume) = ("producer_byte_rate", "consumer_byte_rate");
+    let produce = "producer_byte_rate";
+    let consume = "consumer_byte_rate";
     // Strimzi sends all of a user's quotas in one entry.
     let mut strimzis = quota("user", Some(user), produce, Some(1000.0));
     for key in ["request_percentage", "controller_mutation_rate"] {
@@ -220,7 +221,8 @@ async fn check_quotas(client: &mut Client, user: &str) {
         let answer: AlterClientQuotasResponse = client.ask(ApiKey::AlterClientQuotas, 1, &request).await;
         assert_eq!(answer.entries[0].error_code, error, "{request:?}: {answer:?}");
     }
-    let (own, default) = ((Some(user), produce, 1000.0), (None, consume, 2e9));
+    let own = (Some(user), produce, 1000.0);
+    let default = (None, consume, 2e9);
     for (request, error, expected) in [
         (DescribeClientQuotasRequest::default(), 0, vec![own, default]),
         (DescribeClientQuotasRequest::default().with_strict(true), 0, vec![]),

@@ -13,7 +13,8 @@ fn the_manual_lists_every_request_with_its_versions() {
     let mut apis = Vec::from_iter(APIS);
     apis.sort_by_key(|api| api.key as i16);
     for api in apis {
-        let (first, last) = (*api.versions.start(), api.newest());
+        let first = *api.versions.start();
+        let last = api.newest();
         let versions = if first == last { first.to_string() } else { format!("{first} to {last}") };
         writeln!(wanted, "| {} | {:?} | {versions} | {} |", api.key as i16, api.key, api.announced_from).expect("text");
     }

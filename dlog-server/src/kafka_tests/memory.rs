@@ -74,7 +74,8 @@ fn the_committed_offsets_of_a_group_are_asked_for_once() {
 #[tokio::test]
 async fn announced_requests_take_little_memory_and_stop_nobody() {
     let node = TestNode::start().await;
-    let (requests, mut silent) = (&node.context.memory().requests, Vec::new());
+    let requests = &node.context.memory().requests;
+    let mut silent = Vec::new();
     for _ in 0..10 {
         let mut client = Client::of(&node).await;
         client.stream.write_u32(KAFKA_REQUEST_BYTES_MAX as u32).await.expect("open");
@@ -92,7 +93,8 @@ async fn announced_requests_take_little_memory_and_stop_nobody() {
 async fn while_memory_is_short_small_batches_are_fetched_and_large_ones_wait() {
     let node = TestNode::start().await;
     let mut client = Client::of(&node).await;
-    let (large, small) = (large_batch(), batch_of(1, 1));
+    let large = large_batch();
+    let small = batch_of(1, 1);
     for batch in [&large, &small, &large] {
         let _: ProduceResponse = client.ask(ApiKey::Produce, 9, &produce(9, batch.clone())).await;
     }

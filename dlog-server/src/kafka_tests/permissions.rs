@@ -220,8 +220,11 @@ async fn a_transactional_id_needs_a_right_of_its_own() {
 #[tokio::test(flavor = "multi_thread")]
 async fn no_way_leads_around_a_login_or_a_right() {
     let node = ClosedNode::start().await;
-    let (token, admin) = (node.user(&[topic(Read), group(Describe)]).await, node.user(&[ADMIN]).await);
-    let (user, other, secret) = (token.id(), admin.id(), token.reveal());
+    let token = node.user(&[topic(Read), group(Describe)]).await;
+    let admin = node.user(&[ADMIN]).await;
+    let user = token.id();
+    let other = admin.id();
+    let secret = token.reveal();
     for wrong in
         [format!("{other}\0{user}\0{secret}"), format!("\0{other}\0{secret}"), format!("\0{user}\0"), secret.to_owned()]
     {

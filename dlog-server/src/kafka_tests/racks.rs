@@ -13,13 +13,17 @@ const NOT_LEADER: (i16, i32, bool) = (6, -1, false);
 
 /// A follower in the rack `east`, with three batches of one record.
 async fn follower() -> (TestNode, Client) {
-    let (node, mut known) = (TestNode::start().await, catalogue());
+    let node = TestNode::start().await;
+    let mut known = catalogue();
     let mut client = Client::of(&node).await;
     for _ in 0..3 {
         let _: ProduceResponse = client.ask(ApiKey::Produce, 9, &produce(9, batch_of(1, 1))).await;
     }
-    let (name, version, rack) = ("n1".into(), "0".into(), "east".into());
-    let (client_address, peer_address) = ("127.0.0.1:7001".into(), "127.0.0.1:8001".into());
+    let name = "n1".into();
+    let version = "0".into();
+    let rack = "east".into();
+    let client_address = "127.0.0.1:7001".into();
+    let peer_address = "127.0.0.1:8001".into();
     let register = RegisterNode { node: 1, name, version, rack, client_address, peer_address, ..Default::default() };
     apply(&mut known, CommandBody::RegisterNode(RegisterNode { shards: 1, boot: 2, ..register }));
     node.catalogue.send_replace(known.into());

@@ -11,7 +11,8 @@ fn bytes_of(answer: &FetchResponse) -> usize {
 #[tokio::test]
 async fn a_partition_that_the_request_leaves_out_ends_its_wait_with_enough_bytes() {
     let node = TestNode::start().await;
-    let (mut reader, mut writer) = (Client::of(&node).await, Client::of(&node).await);
+    let mut reader = Client::of(&node).await;
+    let mut writer = Client::of(&node).await;
     let first: FetchResponse =
         reader.ask(ApiKey::Fetch, VERSION, &fetch(VERSION, 0).with_session_epoch(0).with_max_wait_ms(0)).await;
     let batch = batch_of(1, 1);

@@ -261,7 +261,9 @@ async fn transactions_wait_for_the_end_of_an_upgrade() {
     assert!(is_announced(client).await);
     let mut old = Catalogue::new();
     apply(&mut old, CommandBody::RaiseLevel(RaiseLevel { level: LEVEL_OF_TRANSACTIONS - 1 }));
-    let (name, client_address, peer_address) = ("n1".into(), "127.0.0.1:7001".into(), "127.0.0.1:8001".into());
+    let name = "n1".into();
+    let client_address = "127.0.0.1:7001".into();
+    let peer_address = "127.0.0.1:8001".into();
     let register = RegisterNode { node: 1, name, client_address, peer_address, ..RegisterNode::default() };
     apply(&mut old, CommandBody::RegisterNode(RegisterNode { version: "0".into(), shards: 1, boot: 1, ..register }));
     node.catalogue.send_replace(old.into());

@@ -16,7 +16,8 @@ use tokio_util::sync::CancellationToken;
 
 /// The gateway of a running node. Its streams end once `closing` is cancelled.
 pub fn gateway(context: &Arc<NodeContext>, http: &HttpConfig, closing: CancellationToken) -> Gateway {
-    let (node, routes) = (Arc::clone(context), DirectRoutes::new(Arc::clone(context)));
+    let node = Arc::clone(context);
+    let routes = DirectRoutes::new(Arc::clone(context));
     let host = Host {
         address: context.config().clients[0].advertise.clone(),
         router: Router::new(move |advertised| Arc::clone(&routes).find(advertised)),
@@ -60,15 +61,12 @@ impl NodeAuthenticator {
                 Err(unauthenticated("over HTTP a certificate is no login: send a token, or use `dlog console`"))
             }
             (Err(error), None) if error.code == ErrorCode::Unauthenticated => {
-                Err(unauthenticated(match self.connection.transport.is_plain() {
-                    true => {
-                        "this cluster requires TLS and authentication: use `https://` at this port, or `dlog \
+                Err(unauthenticated(if self.connection.transport.is_plain() {
+                    "this cluster requires TLS and authentication: use `https://` at this port, or `dlog \
                          console`"
-                    }
-                    false => {
-                        "this cluster requires authentication: send the header Authorization: Bearer TOKEN, or Basic \
+                } else {
+                    "this cluster requires authentication: send the header Authorization: Bearer TOKEN, or Basic \
                          with user and token"
-                    }
                 }))
             }
             (Err(error), Some(Ok(_))) if self.connection.transport.is_plain() => {

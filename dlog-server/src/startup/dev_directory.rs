@@ -20,7 +20,8 @@ pub fn check(dir: &Path, has_users: bool) -> anyhow::Result<()> {
     if !has_identity(dir) {
         return Ok(());
     }
-    let (shown, had_users) = (dir.display(), dir.join(DEV_CERTS).exists());
+    let shown = dir.display();
+    let had_users = dir.join(DEV_CERTS).exists();
     let why = if !dir.join(DEV_FILE).exists() {
         "belongs to a node without --dev, and --dev would open its records to everybody: start that node with its own \
          settings"

@@ -111,7 +111,9 @@ pub async fn serve(
         let closing = closing.clone();
         move |accepted| match accepted {
             Ok(connection) if is_short_start(connection.first_bytes()) => {
-                let (client_services, closing, alive) = (Arc::clone(&client_services), closing.clone(), alive.clone());
+                let client_services = Arc::clone(&client_services);
+                let closing = closing.clone();
+                let alive = alive.clone();
                 tokio::spawn(async move {
                     serve_without_tonic(connection, &client_services, closing).await;
                     drop(alive);
@@ -186,7 +188,8 @@ pub fn limiter_for_clients(config: &NodeConfig, stats: Arc<ConnectionStats>) -> 
 
 /// The limiter for up to `connections` connections of other nodes.
 pub fn limiter_for_peers(connections: usize, stats: Arc<ConnectionStats>) -> Arc<ConnectionLimiter> {
-    let (per_address, silence_max) = (PEER_CONNECTIONS_PER_ADDRESS_MAX, incoming::HANDSHAKE_TIMEOUT);
+    let per_address = PEER_CONNECTIONS_PER_ADDRESS_MAX;
+    let silence_max = incoming::HANDSHAKE_TIMEOUT;
     ConnectionLimiter::new(
         ListenerLimits { connections, per_address, silence_max, ..ListenerLimits::of_clients() },
         stats,

@@ -200,7 +200,8 @@ impl ServeArgs {
         let certificates = self.certificates(&data_dir, &name)?;
         let Network { clients, peer_listen, peer_advertise, ops_listen, initial_cluster, join } =
             Network::of(&self, certificates.as_ref())?;
-        let (memory, shards) = (self.budget(), self.shards_in(&data_dir));
+        let memory = self.budget();
+        let shards = self.shards_in(&data_dir);
         let config = NodeConfig {
             user_rules: self.user_rules(certificates.is_some())?,
             oidc: self.oidc.into_config(certificates.is_some())?,

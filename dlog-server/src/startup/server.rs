@@ -122,7 +122,9 @@ async fn open_ports(
     let scheme = if config.certificates.is_some() { "https" } else { "http" };
     let console = (http.mode == HttpMode::On).then(|| format!("{scheme}://{}/", config.clients[0].advertise));
     let limiter = listeners::limiter_for_clients(config, Arc::clone(&metrics.connections.client))?;
-    let (readiness, auth, closing) = (Arc::clone(readiness), Arc::clone(auth), || until(shutdown.clone()));
+    let readiness = Arc::clone(readiness);
+    let auth = Arc::clone(auth);
+    let closing = || until(shutdown.clone());
     let mut listeners = vec![tokio::spawn(listeners::serve(clients, readiness, http, limiter, auth, closing()))];
     if let Some(ops) = ops {
         let connections = config.handles()?.operators;

@@ -58,7 +58,8 @@ impl ClosedNode {
 
     /// The same with other listeners, of which the first is for the admin.
     pub(crate) async fn start_with(listeners: ServeArgs) -> ClosedNode {
-        let (dir, any) = (tempfile::tempdir().expect("a folder"), || Some("127.0.0.1:0".to_owned()));
+        let dir = tempfile::tempdir().expect("a folder");
+        let any = || Some("127.0.0.1:0".to_owned());
         let folder =
             Folder::create(dir.path(), &[("n1".to_owned(), "127.0.0.1:2".to_owned())].into(), &[]).expect("a CA");
         let args = ServeArgs {
@@ -92,7 +93,8 @@ impl ClosedNode {
     /// Makes a user with these permissions. Its name is its token's id.
     pub(crate) async fn user(&self, rights: &[Right]) -> Token {
         let token = Token::draw();
-        let (user, hash) = (token.id().to_owned(), token.hash().to_vec().into());
+        let user = token.id().to_owned();
+        let hash = token.hash().to_vec().into();
         let grant =
             |&(operation, resource, pattern): &Right| v1::Grant::from(Grant::new(&user, operation, resource, pattern));
         self.change(v1::ChangeAccessRequest {

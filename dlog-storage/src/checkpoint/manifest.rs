@@ -53,7 +53,10 @@ fn decode(bytes: &[u8]) -> Option<Manifest> {
         && header[8..10] == VERSION.to_le_bytes()
         && header[12..16] == (body.len() as u32).to_le_bytes()
         && header[CRC_AT..] == crc.to_le_bytes();
-    let (manifest, used) = bincode::decode_from_slice(body, bincode::config::standard()).ok().filter(|_| good)?;
+    let (manifest, used) = bincode::decode_from_slice(body, bincode::config::standard()).ok()?;
+    if !good {
+        return None;
+    }
     (used == body.len()).then_some(manifest)
 }
 

@@ -242,13 +242,14 @@ impl<D: Disk> Cleaner<D> {
                 self.reader.load_clean_part()?;
                 (Stage::Idle, Step::Idle)
             }
-            Stage::Held(index) if self.has_in_segments(index, leader) => match resources.has_turn(self.log_bytes) {
-                true => self.plan(leader, resources, true)?,
-                false => {
+            Stage::Held(index) if self.has_in_segments(index, leader) => {
+                if resources.has_turn(self.log_bytes) {
+                    self.plan(leader, resources, true)?
+                } else {
                     self.hinder(leader.now, BUSY.to_owned());
                     (Stage::Held(index), Step::Waits)
                 }
-            },
+            }
             Stage::Rolling(Some(index)) | Stage::Held(index)
                 if self.reader.last().index.min(leader.commit) >= index =>
             {
@@ -271,14 +272,17 @@ impl<D: Disk> Cleaner<D> {
         resources: &impl Resources,
         rolled: bool,
     ) -> Result<(Stage<D>, Step), StorageError> {
-        let (state, log_start) = (self.reader.compaction(), self.reader.log_start());
+        let state = self.reader.compaction();
+        let log_start = self.reader.log_start();
         let dated = |(first, segment)| (first, leader.ages.dated(segment, leader.now, leader.wall));
-        let (clean, segments) = (self.reader.clean_part()?, self.reader.dirty_segments());
+        let clean = self.reader.clean_part()?;
+        let segments = self.reader.dirty_segments();
         let segments = Vec::from_iter(segments.into_iter().map(dated));
         if self.reader.compaction() != state {
             return Ok((Stage::Idle, Step::Idle));
         }
-        let (clean_part, dirty_bytes_min) = (clean.as_deref(), self.dirty_bytes_min);
+        let clean_part = clean.as_deref();
+        let dirty_bytes_min = self.dirty_bytes_min;
         let mut log = LogFacts {
             state,
             log_start,
@@ -295,7 +299,8 @@ impl<D: Disk> Cleaner<D> {
 
         let plan = plan(&log, &self.settings, leader, Occasion { requested: self.requested, rolled });
         self.lacked.take_if(|(_, at)| leader.now.since(*at) >= STALLED_AFTER);
-        let (idle, late) = ((Stage::Idle, Step::Idle), std::mem::take(&mut self.requested_late) && rolled);
+        let idle = (Stage::Idle, Step::Idle);
+        let late = std::mem::take(&mut self.requested_late) && rolled;
         Ok(match plan {
             Plan::Nothing => {
                 (self.requested, self.obstacle) = (late, None);
@@ -337,7 +342,8 @@ impl<D: Disk> Cleaner<D> {
         // The first segment of a copied log may begin far below the batch that holds the log start.
         let earliest = Offset(log.log_start.0.saturating_sub(RECORDS_PER_BATCH_MAX.into()));
         let dirty_from = log.dirty().next().map_or(pass.to, |first| first.start.max(earliest).min(pass.to));
-        let (reader, step_bytes) = (self.reader.clone(), self.options.step_bytes);
+        let reader = self.reader.clone();
+        let step_bytes = self.options.step_bytes;
         let aborts = Arc::clone(&leader.aborts);
         let source = Source { reader, pass, clean, aborts, from: log.log_start, dirty_from, step_bytes };
         let optional_at = (by_ratio && self.log_bytes > self.options.large_log_bytes).then(|| log.dirty_bytes());
@@ -360,7 +366,9 @@ impl<D: Disk> Cleaner<D> {
         resources: &impl Resources,
     ) -> (Stage<D>, Step) {
         let removes_little = (marks.gone_bytes as f64) < self.settings.dirty_ratio / 2.0 * marks.bytes as f64;
-        if let Some(dirty_bytes) = job.optional_at.filter(|_| removes_little) {
+        if let Some(dirty_bytes) = job.optional_at
+            && removes_little
+        {
             (self.dirty_bytes_min, self.obstacle) = (2 * dirty_bytes, None);
             return (Stage::Idle, Step::Idle);
         }

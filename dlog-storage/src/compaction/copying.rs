@@ -182,7 +182,8 @@ impl Copying {
     /// The entry that ends the pass at the time `at`, after [`Copied::All`].
     pub fn finish<D: Disk>(&self, source: &Source<D>, at: TimestampMs) -> Bytes {
         let records = self.directory.iter().map(|chunk| u64::from(chunk.records)).sum();
-        let (outcome, directory) = (Outcome { records, ..self.marks.outcome }, self.directory.clone());
+        let outcome = Outcome { records, ..self.marks.outcome };
+        let directory = self.directory.clone();
         Entry::Finish(Finish { pass: source.pass, outcome, at, directory, spans: self.marks.spans.finish(at) }).encode()
     }
 }

@@ -78,7 +78,9 @@ impl Marking {
             spans,
             first_unreadable: Offset::MAX,
         };
-        let (map, at, counted) = (KeyMap::new(source.dirty_records(), map_bytes), source.dirty_from, [Offset::ZERO; 2]);
+        let map = KeyMap::new(source.dirty_records(), map_bytes);
+        let at = source.dirty_from;
+        let counted = [Offset::ZERO; 2];
         Marking { marks, map, salt, hashes: 0..=u64::MAX, in_dirty_part: true, at, counted }
     }
 
@@ -127,9 +129,10 @@ impl Marking {
                 continue;
             }
             let this = Newest { number: batch.number_of(record.offset), bytes: batch.record_bytes() };
-            let replaced = match self.in_dirty_part {
-                true => self.map.insert(key, this).map_err(|Full| record.offset)?,
-                false => self.map.contains(key).then_some(this),
+            let replaced = if self.in_dirty_part {
+                self.map.insert(key, this).map_err(|Full| record.offset)?
+            } else {
+                self.map.contains(key).then_some(this)
             };
             if let Some(replaced) = replaced {
                 self.marks.remove(replaced);
@@ -152,7 +155,8 @@ impl Marking {
     }
 
     fn take_tombstone<D: Disk>(&mut self, source: &Source<D>, record: &Keyed<'_>, this: Newest) {
-        let (marks, after) = (&mut self.marks, record.offset.plus(1));
+        let marks = &mut self.marks;
+        let after = record.offset.plus(1);
         // The last record always stays, so that every gap ends at a record.
         if after == source.pass.to || record.offset > marks.first_unreadable {
             return;

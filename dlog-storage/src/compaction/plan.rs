@@ -74,7 +74,8 @@ pub(super) fn plan(log: &LogFacts<'_>, settings: &CompactionSettings, leader: &L
     let last = log.facts().last().filter(|segment| log.is_dirty(segment));
     let last_is_ready = last.is_some_and(|last| occasion.requested || log.is_ready(last, settings, leader));
     let has_ready = last_is_ready || log.facts().any(|segment| segment.ended && log.is_dirty(segment));
-    let (dirty, clean) = (log.dirty_bytes(), log.clean_bytes());
+    let dirty = log.dirty_bytes();
+    let clean = log.clean_bytes();
     let by_ratio =
         has_ready && dirty >= log.dirty_bytes_min && dirty as f64 >= settings.dirty_ratio * (dirty + clean) as f64;
     let is_urgent = log.facts().any(|s| log.is_dirty(s)) && (occasion.requested || log.is_overdue(settings, leader));
@@ -154,7 +155,10 @@ impl LogFacts<'_> {
 
     /// The end of the spans whose tombstones have been visible for long enough.
     fn tombstone_limit(&self, settings: &CompactionSettings, leader: &Leader) -> Offset {
-        let spans = self.clean.filter(|_| leader.all_in_sync).map_or(&[][..], |clean| &clean.finish.spans);
+        let spans = match self.clean {
+            Some(clean) if leader.all_in_sync => &clean.finish.spans[..],
+            _ => &[],
+        };
         let old = spans.iter().take_while(|span| is_older(span.compacted, settings.delete_retention_ms, leader.wall));
         old.last().map_or(Offset::ZERO, |span| span.end)
     }
@@ -168,9 +172,12 @@ impl LogFacts<'_> {
         leader: &Leader,
         occasion: Occasion,
     ) -> bool {
-        let Some(finish) = self.clean.map(|clean| &clean.finish).filter(|_| leader.wall.is_some()) else {
+        let Some(finish) = self.clean.map(|clean| &clean.finish) else {
             return false;
         };
+        if leader.wall.is_none() {
+            return false;
+        }
         let has_rested = occasion.requested
             || finish.at == TIME_UNTRUSTED
             || is_older(finish.at, settings.delete_retention_ms, leader.wall);

@@ -59,7 +59,8 @@ impl<D: Disk> Source<D> {
     /// deleted in the meantime are skipped, so that a long pass ends all the same.
     pub fn read(&self, at: &mut Offset) -> Result<Vec<Numbered>, StorageError> {
         *at = self.reader.log_start().clamp(*at, self.pass.to);
-        let (from, mut next) = (*at, *at);
+        let from = *at;
+        let mut next = *at;
         let read = if from < self.dirty_from { self.read_clean(&mut next) } else { self.read_dirty(&mut next) };
         match read.and_then(|batches| self.find_hidden(batches, from..next)) {
             Err(_) if self.reader.log_start() > from => Ok(Vec::new()),
@@ -101,7 +102,8 @@ impl<D: Disk> Source<D> {
             let first = clean_records + header.base_offset.since(self.dirty_from);
             Some(Numbered { header, bytes, is_hidden: false, first })
         });
-        let batches = numbered.collect::<Option<Vec<_>>>().filter(|_| read.next > *at || *at == self.pass.to);
+        let has_advanced = read.next > *at || *at == self.pass.to;
+        let batches = if has_advanced { numbered.collect::<Option<Vec<_>>>() } else { None };
         let detail = || format!("the batches from offset {at} on don't fit {:?}", self.pass);
         let batches = batches.ok_or_else(|| StorageError::Invalid { detail: detail() })?;
         *at = read.next;

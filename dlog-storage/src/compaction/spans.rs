@@ -69,7 +69,8 @@ fn merge_two(spans: &mut Vec<Span>) {
     let cost = |first: usize| (time(first + 1) - time(first - 1)).abs() / ((newest - time(first + 1)).abs() + 1.0);
     // Nothing tells how old the first span's records are, so it stays as it is.
     let first = (1..spans.len() - 1).min_by(|one, other| cost(*one).total_cmp(&cost(*other))).expect("there are two");
-    let (earlier, later) = (spans.remove(first), &mut spans[first]);
+    let earlier = spans.remove(first);
+    let later = &mut spans[first];
     later.arrived = later.arrived.max(earlier.arrived);
     later.compacted = later.compacted.max(earlier.compacted);
     later.has_tombstones |= earlier.has_tombstones;

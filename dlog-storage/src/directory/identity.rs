@@ -91,9 +91,10 @@ pub fn restore<D: Disk>(disk: &D, root: &str, identity: &Identity) -> Result<Opt
     let is_gone =
         |name| disk.modified(&whole_file::join(root, name)).is_err_and(|e| e.kind() == std::io::ErrorKind::NotFound);
     // If all is being removed, an identity alone would claim data that is gone.
-    match is_gone(IDENTITY_FILE) && !is_gone("shard-0") {
-        true => save(disk, root, identity).map(|()| Some(IDENTITY_FILE)),
-        false => Ok(None),
+    if is_gone(IDENTITY_FILE) && !is_gone("shard-0") {
+        save(disk, root, identity).map(|()| Some(IDENTITY_FILE))
+    } else {
+        Ok(None)
     }
 }
 

@@ -36,7 +36,8 @@ fn times<D: Disk>(disk: &D) {
     assert_eq!(disk.modified("renamed").expect("there"), TimestampMs(1_000_000_007), "the file's, not the name's");
     file.write_at(&[b"x"], 0).expect("written");
     disk.create("of-now").expect("created");
-    let (written, now) = (disk.modified("renamed").expect("there"), disk.modified("of-now").expect("there"));
+    let written = disk.modified("renamed").expect("there");
+    let now = disk.modified("of-now").expect("there");
     assert!(written <= now && now.0 - written.0 < 60_000, "{written} {now}");
     assert!((0..60_000).contains(&(disk.now().0 - now.0)), "files get the disk's time");
 }

@@ -100,7 +100,10 @@ impl OsFolder {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, format!("path {relative} leaves the folder")));
         }
         let is_journal = || relative.starts_with("shard-") && relative.split('/').nth(1) == Some("journal");
-        Ok(self.journals.as_ref().filter(|_| is_journal()).unwrap_or(&self.root).join(relative))
+        match &self.journals {
+            Some(journals) if is_journal() => Ok(journals.join(relative)),
+            _ => Ok(self.root.join(relative)),
+        }
     }
 }
 
@@ -147,7 +150,8 @@ impl Disk for OsFolder {
     }
 
     fn remove_gently(&self, path: &str) -> io::Result<()> {
-        let (from, to) = (self.path(path)?, self.root.join(TRASH).join(path.replace('/', TRASH_SEPARATOR)));
+        let from = self.path(path)?;
+        let to = self.root.join(TRASH).join(path.replace('/', TRASH_SEPARATOR));
         let found = fs::symlink_metadata(&from)?;
         // The move fails without a trash, across file systems, and on a full disk.
         let moved = found.is_file() && found.len() > TRASH_ABOVE_BYTES && fs::rename(&from, to).is_ok();

@@ -152,7 +152,8 @@ impl<D: Disk> Disk for Overlay<D> {
         if !self.exists(from) {
             return Err(ErrorKind::NotFound.into());
         }
-        let (entry, below) = (self.find(from), self.take(from));
+        let entry = self.find(from);
+        let below = self.take(from);
         self.take(to);
         let mut entries = self.entries();
         entries.insert(to.to_owned(), entry);
@@ -213,12 +214,18 @@ impl<F: DiskFile> Content<F> {
     fn read_base(&self, into: &mut [u8], position: u64) -> io::Result<()> {
         into.fill(0);
         let count = self.base_bytes.saturating_sub(position).min(into.len() as u64) as usize;
-        self.base.iter().filter(|_| count > 0).try_for_each(|base| base.read_at(&mut into[..count], position).map(drop))
+        if let Some(base) = &self.base
+            && count > 0
+        {
+            base.read_at(&mut into[..count], position)?;
+        }
+        Ok(())
     }
 
     fn write(&mut self, mut bytes: &[u8], mut position: u64) -> io::Result<()> {
         while !bytes.is_empty() {
-            let (start, within) = (position - position % PAGE_BYTES, (position % PAGE_BYTES) as usize);
+            let start = position - position % PAGE_BYTES;
+            let within = (position % PAGE_BYTES) as usize;
             let (part, rest) = bytes.split_at(bytes.len().min(PAGE_BYTES as usize - within));
             if !self.pages.contains_key(&start) {
                 let mut page = vec![0; PAGE_BYTES as usize];
@@ -239,7 +246,8 @@ impl<D: Disk> DiskFile for OverlayFile<D> {
         let count = content.bytes.saturating_sub(position).min(into.len() as u64);
         content.read_base(&mut into[..count as usize], position)?;
         for (start, page) in content.pages.range(position - position % PAGE_BYTES..position + count) {
-            let (from, end) = (position.max(*start), (position + count).min(start + PAGE_BYTES));
+            let from = position.max(*start);
+            let end = (position + count).min(start + PAGE_BYTES);
             let changed = &page[(from - start) as usize..(end - start) as usize];
             into[(from - position) as usize..][..changed.len()].copy_from_slice(changed);
         }

@@ -54,7 +54,8 @@ pub struct StallWatch {
 impl StallWatch {
     /// A watch for a disk that hasn't been checked yet.
     pub fn new(bounds: StallBounds) -> StallWatch {
-        let (busy, calm) = (Duration::ZERO, Duration::ZERO);
+        let busy = Duration::ZERO;
+        let calm = Duration::ZERO;
         StallWatch { bounds, looked: None, operation: None, busy, stuck: false, calm }
     }
 

@@ -30,7 +30,8 @@ pub(crate) fn unfinished(name: &str) -> String {
 
 /// Replaces a file durably and atomically.
 pub(crate) fn replace<D: Disk>(disk: &D, root: &str, name: &str, bytes: &[u8]) -> Result<(), StorageError> {
-    let (path, temporary) = (join(root, name), join(root, &unfinished(name)));
+    let path = join(root, name);
+    let temporary = join(root, &unfinished(name));
     match disk.remove(&temporary) {
         Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(StorageError::io("remove", &temporary, e)),
         _ => {}

@@ -48,7 +48,10 @@ pub fn journal<D: Disk>(
         return Err(StorageError::Invalid { detail: format!("{path} is not named like a journal file") });
     };
     let bytes = read_whole(disk, path)?;
-    let (groups, numbers, frames, end) = (0, None, 0, FIRST_GROUP_AT);
+    let groups = 0;
+    let numbers = None;
+    let frames = 0;
+    let end = FIRST_GROUP_AT;
     let mut report = JournalReport { generation, groups, numbers, frames, end, sealed: false, damage: Vec::new() };
     let in_header = match read_header(&bytes) {
         HeaderRead::Good(header) => Some(header.cluster),

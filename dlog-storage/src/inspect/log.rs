@@ -128,7 +128,9 @@ pub(crate) fn replica_pictures(shard: &ShardPicture) -> BTreeMap<ReplicaId, Repl
 impl ReplicaPicture {
     fn empty(log: LogId) -> ReplicaPicture {
         let state = LogState::default();
-        let (base_last, base_end, commit) = (LogIndex::ZERO, Offset::ZERO, LogIndex::ZERO);
+        let base_last = LogIndex::ZERO;
+        let base_end = Offset::ZERO;
+        let commit = LogIndex::ZERO;
         ReplicaPicture { log, state, base_last, base_end, commit, journal: Vec::new(), segment: None, deleted: false }
     }
 
@@ -219,7 +221,8 @@ pub fn log<D: Disk>(
         let shard = inspect_shard(disk, &shard_dir, (cluster, place.shard))?;
         let pictures = replica_pictures(&shard);
         let Some(picture) = pictures.get(&place.replica).filter(|picture| picture.log == place.log) else {
-            let (replica, log) = (place.replica, place.log);
+            let replica = place.replica;
+            let log = place.log;
             // The unreadable part may have created the replica.
             if let Some(damage) = shard.damage.into_iter().next() {
                 return Err(damage);
@@ -227,7 +230,8 @@ pub fn log<D: Disk>(
             return Err(StorageError::Invalid { detail: format!("{shard_dir} has no replica {replica} of log {log}") });
         };
         let identity = LogIdentity { cluster, log: place.log, replica: place.replica };
-        let (mut digest_from, mut tier) = (LogIndex::ZERO, TierState::default());
+        let mut digest_from = LogIndex::ZERO;
+        let mut tier = TierState::default();
         let report = inspect_replica(disk, &shard_dir, &identity, picture, LogIndex::MAX, &mut |at| {
             digest_from = digest_from.max(kept_after(at.frame, picture.commit).unwrap_or_default());
             if at.frame.kind == FrameKind::Tier && at.frame.index <= picture.commit {

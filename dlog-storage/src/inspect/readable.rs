@@ -32,7 +32,8 @@ impl<F: DiskFile> DiskFile for Readable<F> {
             Ok(count) => return Ok(count),
             Err(error) => tracing::warn!(path = self.path, position, %error, "a read failed; trying block by block"),
         }
-        let (mut at, end) = (position, self.len()?.min(position + into.len() as u64));
+        let mut at = position;
+        let end = self.len()?.min(position + into.len() as u64);
         while at < end {
             let next = (at + 1).next_multiple_of(BLOCK_BYTES).min(end);
             let block = &mut into[(at - position) as usize..(next - position) as usize];

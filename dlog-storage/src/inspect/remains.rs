@@ -41,7 +41,8 @@ impl<D: Disk> ShardRemains<D> {
     /// # Errors
     /// The disk's errors. Damage is not an error.
     pub fn open(disk: &D, shard: ShardId, cluster: Option<ClusterId>) -> Result<Option<Self>, StorageError> {
-        let (paths, mut replicas) = (ShardPaths::new("", shard), BTreeSet::new());
+        let paths = ShardPaths::new("", shard);
+        let mut replicas = BTreeSet::new();
         let numbers = |dir: &str| list(disk, dir).map(|names| Vec::from_iter(names.iter().flat_map(|it| it.parse())));
         for log in numbers(&paths.logs)?.into_iter().map(LogId) {
             replicas.extend(numbers(&paths.log(log))?.into_iter().map(|replica| (log, ReplicaId(replica))));
@@ -105,7 +106,9 @@ impl<D: Disk> ShardRemains<D> {
     /// # Errors
     /// The disk's errors.
     pub fn scan(&self, log: LogId, replica: ReplicaId, visit: &mut dyn FnMut(FrameAt<'_>)) -> Result<(), StorageError> {
-        if let Some(picture) = self.pictures.get(&replica).filter(|_| self.is_whole) {
+        if let Some(picture) = self.pictures.get(&replica)
+            && self.is_whole
+        {
             let identity = LogIdentity { cluster: self.cluster, log, replica };
             return inspect_replica(&self.disk, &self.paths.dir, &identity, picture, LogIndex::MAX, visit).map(drop);
         }

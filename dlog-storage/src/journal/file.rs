@@ -128,7 +128,8 @@ impl<F: DiskFile> JournalFile<F> {
     /// # Errors
     /// The disk's errors; the call may be repeated.
     pub fn fill(&mut self, budget: u64) -> Result<(), StorageError> {
-        let (stop, mut synced) = (self.filled.saturating_add(budget.max(1)).min(self.bytes), self.filled);
+        let stop = self.filled.saturating_add(budget.max(1)).min(self.bytes);
+        let mut synced = self.filled;
         while self.filled < stop {
             let count = (FILL_BYTES as u64).min(self.bytes - self.filled);
             let written = self.file.write_at(&[&ZEROS[..count as usize]], self.filled);

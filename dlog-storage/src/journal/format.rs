@@ -251,7 +251,8 @@ pub fn decode_table(table: &[u8], payloads: &Bytes) -> Result<Vec<ReplicaWrite>,
     let mut from = Reader { table, payloads, payload_at: 0 };
     let mut writes = Vec::new();
     while !from.table.is_empty() {
-        let (replica, log) = (ReplicaId(from.u64()?), LogId(from.u64()?));
+        let replica = ReplicaId(from.u64()?);
+        let log = LogId(from.u64()?);
         let commit = LogIndex(from.u64()?);
         let count = from.u32()?;
         let ops = (0..count).map(|_| from.op()).collect::<Result<Vec<WriteOp>, String>>()?;
@@ -294,7 +295,8 @@ impl Reader<'_> {
     }
 
     fn point(&mut self) -> Result<LogPoint, String> {
-        let (index, term) = (LogIndex(self.u64()?), Term(self.u64()?));
+        let index = LogIndex(self.u64()?);
+        let term = Term(self.u64()?);
         let point = LogPoint { index, term, next_offset: Offset(self.u64()?), crc: self.u32()? };
         if point.can_be_followed() { Ok(point) } else { Err(format!("nothing can follow {point:?}")) }
     }
@@ -319,11 +321,14 @@ impl Reader<'_> {
             5 => WriteOp::LogStart(Offset(self.u64()?)),
             6 => WriteOp::Reset(self.point()?),
             7 => {
-                let (intent, start) = (LogIndex(self.u64()?), self.point()?);
+                let intent = LogIndex(self.u64()?);
+                let start = self.point()?;
                 WriteOp::Create(Create { intent, start, membership: self.bytes()? })
             }
             9 => {
-                let (generation, position, count) = (self.u64()?, self.u64()?, self.u32()?);
+                let generation = self.u64()?;
+                let position = self.u64()?;
+                let count = self.u32()?;
                 let frames = (0..count).map(|_| self.direct()).collect::<Result<_, String>>()?;
                 WriteOp::Direct { generation, position, frames }
             }

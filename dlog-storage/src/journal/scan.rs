@@ -192,7 +192,9 @@ impl<D: Disk> Scanner<'_, D> {
             let commit = self.commits.entry(write.replica).or_default();
             *commit = (*commit).max(write.commit);
         }
-        let (position, bytes, number) = (copy.header.position, copy.header.bytes, copy.header.number);
+        let position = copy.header.position;
+        let bytes = copy.header.bytes;
+        let number = copy.header.number;
         let at = GroupAt { generation, position, bytes, number };
         (self.visit)(at, writes);
         self.scan.groups.push(at);
@@ -241,9 +243,12 @@ impl<D: Disk> Scanner<'_, D> {
         from: u64,
         stops: &[(u64, ChainEnd)],
     ) -> Result<(), StorageError> {
-        let Some((stopped_in, stop)) = stops.last().filter(|_| !mutants::is(Mutant::BadGroupDropped)) else {
+        let Some((stopped_in, stop)) = stops.last() else {
             return Ok(());
         };
+        if mutants::is(Mutant::BadGroupDropped) {
+            return Ok(());
+        }
         let expected = self.scan.end.number + 1;
         for at in blocks(from, bytes) {
             for copy in self.copies_in(generation, bytes, at).into_iter().flatten() {

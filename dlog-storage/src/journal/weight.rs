@@ -64,7 +64,8 @@ pub(crate) fn choose(
     target: usize,
     fits: impl Fn(GroupWeight) -> bool,
 ) -> (usize, GroupWeight) {
-    let (mut count, mut sum) = (0, GroupWeight::default());
+    let mut count = 0;
+    let mut sum = GroupWeight::default();
     for weight in queued {
         let with = sum.plus(weight);
         if count > 0 && (with.bytes > target || !fits(with)) {

@@ -41,7 +41,7 @@ impl CleanPart {
     /// The chunk with the record of this number, and the number of its first record.
     pub(crate) fn chunk_with(&self, number: u64) -> Option<(&ChunkRef, u64)> {
         let after = self.first_numbers.partition_point(|first| *first <= number);
-        self.numbered(after.checked_sub(1)?).filter(|_| number < self.records())
+        if number < self.records() { self.numbered(after.checked_sub(1)?) } else { None }
     }
 
     /// The size of the chunks that end after `from`, and at or before `to`.

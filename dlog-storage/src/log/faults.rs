@@ -93,7 +93,8 @@ impl<D: Disk> LogReader<D> {
         };
         let mut faults = Vec::new();
         let mut walk = Walk::new(&open.file, &open.path, self.shared.identity.log, start, at.end, SCAN_BYTES);
-        let (mut good, mut paced) = (start, 0);
+        let mut good = start;
+        let mut paced = 0;
         loop {
             if walk.position() >= paced {
                 if !pace((at.end - walk.position()).min(SCAN_BYTES as u64)) {
@@ -101,7 +102,8 @@ impl<D: Disk> LogReader<D> {
                 }
                 paced = walk.position() + SCAN_BYTES as u64;
             }
-            let (position, index) = (walk.position(), walk.index());
+            let position = walk.position();
+            let index = walk.index();
             match walk.next_checked(|_| true) {
                 Ok(Some((_, frame))) => good = frame.point(),
                 Ok(None) => break,
@@ -210,7 +212,9 @@ fn point_before(frame: &Frame) -> LogPoint {
 
 fn entry_of(frame: &Frame, position: u64) -> IndexEntry {
     let position = u32::try_from(position).expect("a segment's positions are 32 bits");
-    let (index, offset, previous_crc) = (frame.index, frame.base_offset, frame.previous_crc);
+    let index = frame.index;
+    let offset = frame.base_offset;
+    let previous_crc = frame.previous_crc;
     IndexEntry { index, offset, greatest_time_before: TimestampMs::NONE, position, previous_crc }
 }
 

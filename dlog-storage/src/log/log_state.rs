@@ -247,7 +247,8 @@ impl LogState {
             });
         }
         for _ in 0..take_count(bytes)? {
-            let (term, index) = (Term(take_u64(bytes)?), LogIndex(take_u64(bytes)?));
+            let term = Term(take_u64(bytes)?);
+            let index = LogIndex(take_u64(bytes)?);
             state.term_starts.push(TermStart { term, index, offset: Offset(take_u64(bytes)?) });
         }
         state.check()?;

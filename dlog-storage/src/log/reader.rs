@@ -163,7 +163,9 @@ impl<D: Disk> LogReader<D> {
     ) -> Result<(Vec<Bytes>, Offset), StorageError> {
         let chunk = self.chunk(bytes_max);
         let mut walk = open.walk_to(&self.shared.disk, end, chunk, |entry| entry.offset <= from);
-        let (mut batches, mut next, mut bytes) = (Vec::new(), from, 0usize);
+        let mut batches = Vec::new();
+        let mut next = from;
+        let mut bytes = 0usize;
         while !full(&walk, bytes, bytes_max) {
             let (position, frame, batch) = match walk.next_batch(from) {
                 Ok(Some(found)) => found,
@@ -235,7 +237,8 @@ impl<D: Disk> LogReader<D> {
     ) -> Result<Vec<Frame>, StorageError> {
         let chunk = self.chunk(bytes_max);
         let mut walk = open.walk_to(&self.shared.disk, end, chunk, |entry| entry.index <= from);
-        let (mut frames, mut bytes) = (Vec::new(), 0usize);
+        let mut frames = Vec::new();
+        let mut bytes = 0usize;
         while walk.index() < to && !full(&walk, bytes, bytes_max) {
             let frame = match walk.next_checked(|frame| frame.index >= from) {
                 Ok(Some((_, frame))) => frame,

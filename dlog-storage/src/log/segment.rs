@@ -315,7 +315,8 @@ impl<D: Disk> Segment<D> {
         };
         let index = Mutex::new(KnownIndex { entries, known_from, rebuilt: false });
         let header = SegmentHeader { identity: *identity, generation: self.generation, start: self.start };
-        let (index_path, untimed) = (self.index_path(), Arc::clone(&self.untimed));
+        let index_path = self.index_path();
+        let untimed = Arc::clone(&self.untimed);
         let open = Arc::new(OpenSegment { file, path, header, index_path, index_name, ended, index, untimed });
         *slot = Arc::downgrade(&open);
         open
@@ -331,7 +332,8 @@ impl<D: Disk> OpenSegment<D> {
 
     /// A walk from the first frame, or from the frame of an index entry.
     fn walk(&self, entry: Option<&IndexEntry>, end: u64, chunk: usize) -> Walk<'_, D::File> {
-        let (log, start) = (self.header.identity.log, self.header.start);
+        let log = self.header.identity.log;
+        let start = self.header.start;
         let walk = match entry {
             Some(entry) => Walk::from_entry(&self.file, &self.path, log, entry, start, end, chunk),
             None => Walk::new(&self.file, &self.path, log, start, end, chunk),

@@ -103,7 +103,9 @@ impl TailCache {
             return None;
         }
         let first = run.partition_point(|cached| cached.frame.next_offset() <= from);
-        let (mut batches, mut next, mut bytes) = (Vec::new(), from, 0usize);
+        let mut batches = Vec::new();
+        let mut next = from;
+        let mut bytes = 0usize;
         for Cached { frame, .. } in run.range(first..) {
             if frame.kind != FrameKind::Records {
                 continue;
@@ -128,7 +130,8 @@ impl TailCache {
         if at >= run.len() {
             return None;
         }
-        let (mut frames, mut bytes) = (Vec::new(), 0usize);
+        let mut frames = Vec::new();
+        let mut bytes = 0usize;
         for Cached { frame, .. } in run.range(at..).take_while(|cached| cached.frame.index < to) {
             if !frames.is_empty() && bytes + frame.encoded_bytes() > bytes_max {
                 break;
@@ -173,7 +176,8 @@ impl Inner {
         debug_assert!(self.bytes <= bytes_max, "the bound holds");
         debug_assert_eq!(self.order.is_empty(), self.bytes == 0);
         if let Some(run) = self.runs.get(&replica) {
-            let (first, last) = (run.front().expect("never empty"), run.back().expect("never empty"));
+            let first = run.front().expect("never empty");
+            let last = run.back().expect("never empty");
             debug_assert_eq!(last.frame.index.0 - first.frame.index.0 + 1, run.len() as u64, "a run has no gap");
         }
     }

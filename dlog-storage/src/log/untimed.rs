@@ -71,7 +71,7 @@ impl<D: Disk> Shared<D> {
         }
         let mut walk = open.walk_to(&self.disk, at.end, SCAN_BYTES, |entry| u64::from(entry.position) <= from);
         while let Some((_, frame)) = walk.next_checked(|_| true)? {
-            let header = BatchHeader::decode(&frame.payload).ok().filter(|_| frame.kind == FrameKind::Records);
+            let header = if frame.kind == FrameKind::Records { BatchHeader::decode(&frame.payload).ok() } else { None };
             let untimed = header.filter(|header| header.greatest_timestamp().is_none());
             let greatest =
                 untimed.map_or(TimestampMs::NONE, |header| batch::greatest_timestamp(&header, &frame.payload));

@@ -98,7 +98,8 @@ impl<D: Disk> Shared<D> {
         cache: TailCache,
         view: View<D>,
     ) -> Shared<D> {
-        let (view, recent) = (Mutex::new(Arc::new(view)), Mutex::default());
+        let view = Mutex::new(Arc::new(view));
+        let recent = Mutex::default();
         Shared {
             was_read: AtomicBool::new(false),
             disk,
@@ -129,7 +130,8 @@ impl<D: Disk> Shared<D> {
 
     /// Keeps a clean part in memory, unless a later one is there.
     pub(crate) fn keep_clean_part(&self, clean: CleanPart) -> Arc<CleanPart> {
-        let (clean, mut kept) = (Arc::new(clean), lock(&self.clean_part));
+        let clean = Arc::new(clean);
+        let mut kept = lock(&self.clean_part);
         if kept.as_ref().is_none_or(|kept| kept.index < clean.index) {
             *kept = Some(Arc::clone(&clean));
         }

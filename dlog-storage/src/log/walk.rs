@@ -196,7 +196,8 @@ impl<'a, F: DiskFile> Walk<'a, F> {
         if found.base_offset != self.offset {
             return self.damaged(format!("found a frame with base offset {} here", found.base_offset));
         }
-        let (follows, crc) = (found.previous_crc, self.crc);
+        let follows = found.previous_crc;
+        let crc = self.crc;
         self.damaged(format!("it follows a frame with CRC {follows:#010x}, the one before has {crc:#010x}"))
     }
 
@@ -222,7 +223,7 @@ impl<'a, F: DiskFile> Walk<'a, F> {
     /// Reads `needed` bytes or a chunk from the current position, whichever is larger, but at most
     /// `left` bytes.
     fn read(&mut self, needed: usize, left: usize) -> Result<usize, StorageError> {
-        let header = self.header.filter(|_| self.position == SEGMENT_HEADER_BYTES as u64);
+        let header = if self.position == SEGMENT_HEADER_BYTES as u64 { self.header } else { None };
         let at = header.map_or(0, |_| SEGMENT_HEADER_BYTES);
         let from = self.position - at as u64;
         let bytes = self.file.read_vec(at + needed.max(self.chunk).min(left), from);
@@ -242,7 +243,8 @@ impl<'a, F: DiskFile> Walk<'a, F> {
 
     #[cold]
     fn damaged_batch(&self, position: u64, frame: &Frame, detail: String) -> StorageError {
-        let (index, offset) = (Some(frame.index), Some(frame.base_offset));
+        let index = Some(frame.index);
+        let offset = Some(frame.base_offset);
         StorageError::Corrupt { path: self.path.to_string(), position, index, offset, detail }
     }
 
@@ -267,7 +269,8 @@ pub(crate) fn check_batch(frame: &Frame) -> Result<(), String> {
     }
     let header = batch::validate(&frame.payload, BatchLimits::HARD).map_err(|e| e.to_string())?;
     if dlog_core::copy::end_after(frame.base_offset, &header) != Some(frame.next_offset()) {
-        let (base, count) = (header.base_offset, header.record_count);
+        let base = header.base_offset;
+        let count = header.record_count;
         return Err(format!("the batch says base offset {base} and {count} records, its frame says otherwise"));
     }
     Ok(())

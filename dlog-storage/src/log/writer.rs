@@ -198,7 +198,9 @@ impl<D: Disk> Log<D> {
             let follows =
                 frame.index == at.index.next() && frame.base_offset == at.next_offset && frame.previous_crc == at.crc;
             if !follows || frame.term < at.term {
-                let (dir, index, offset) = (&self.shared.dir, frame.index, frame.base_offset);
+                let dir = &self.shared.dir;
+                let index = frame.index;
+                let offset = frame.base_offset;
                 let detail = format!("{dir}: the frame {index:?} at {offset:?} does not follow {at:?}");
                 return Err(StorageError::Invalid { detail });
             }
@@ -219,7 +221,8 @@ impl<D: Disk> Log<D> {
         }
         let live = self.segments.last_mut().expect("there is one, or roll made one");
         let open = live.open.as_ref().expect("an active segment is open");
-        let (mut count, mut end) = (0, live.at.end);
+        let mut count = 0;
+        let mut end = live.at.end;
         for frame in frames {
             let bytes = frame.encoded_bytes() as u64;
             if count > 0 && (end + bytes > self.segment_bytes || is_roll(frame)) {
@@ -249,7 +252,9 @@ impl<D: Disk> Log<D> {
     fn advance(&mut self, frame: &DirectFrame) {
         let header = &frame.header;
         if self.last.term != header.term || self.term_starts.is_empty() {
-            let (term, index, offset) = (header.term, header.index, header.base_offset);
+            let term = header.term;
+            let index = header.index;
+            let offset = header.base_offset;
             Arc::make_mut(&mut self.term_starts).push(TermStart { term, index, offset });
         }
         self.last = header.point();

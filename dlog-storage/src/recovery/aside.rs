@@ -25,8 +25,9 @@ pub(crate) fn replicas<D: Disk>(disk: &D, identity: ShardIdentity) -> Result<Vec
     let folder = format!("{}/aside", ShardPaths::new("", identity.shard).dir);
     let read = |name: &String| {
         let (log, replica) = name.split_once('.')?.0.split_once('-')?;
-        let (log, replica, dir) =
-            (LogId(log.parse().ok()?), ReplicaId(replica.parse().ok()?), format!("{folder}/{name}"));
+        let log = LogId(log.parse().ok()?);
+        let replica = ReplicaId(replica.parse().ok()?);
+        let dir = format!("{folder}/{name}");
         let bytes = read_whole(disk, &format!("{dir}/{CHECKPOINT}")).ok();
         let checkpoint = bytes.and_then(|bytes| Checkpoint::decode(&bytes, identity.cluster, identity.shard).ok());
         let checkpoint = checkpoint.and_then(|mut it| it.replicas.pop());
@@ -46,7 +47,8 @@ pub fn set_aside<D: Disk>(disk: &D, identity: ShardIdentity, leaving: &[ReplicaI
     // After an interrupted run, the folder that has the checkpoint has the records too.
     let moved = Vec::from_iter(replicas(disk, identity)?.into_iter().filter(|it| it.checkpoint.is_some()));
     for one in all.into_iter().filter(|it| leaving.contains(&it.state.replica)) {
-        let (log, replica) = (one.state.log, one.state.replica);
+        let log = one.state.log;
+        let replica = one.state.replica;
         let dir = paths.replica(log, replica);
         if moved.iter().all(|it| it.replica != replica) && !list(disk, &dir)?.is_empty() {
             let own = Checkpoint { sequence, position, replicas: vec![one], tombstones: BTreeMap::new() };
@@ -76,11 +78,13 @@ pub fn bring_back<D: Disk>(
 ) -> Result<Vec<ReplicaId>, StorageError> {
     let paths = ShardPaths::new("", identity.shard);
     let Look::Used(found) = look(disk, &paths, (identity.cluster, identity.shard))? else { return Ok(Vec::new()) };
-    let (mut checkpoint, mut back) = (found.checkpoint, BTreeMap::new());
+    let mut checkpoint = found.checkpoint;
+    let mut back = BTreeMap::new();
     for aside in replicas(disk, identity)?.into_iter().filter(|it| is_wanted(it.replica)) {
         let place = checkpoint.replicas.binary_search_by_key(&aside.replica, |it| it.state.replica);
         let (Err(place), Some(own)) = (place, aside.checkpoint) else { continue };
-        let (folder, dir) = (paths.log(aside.log), paths.replica(aside.log, aside.replica));
+        let folder = paths.log(aside.log);
+        let dir = paths.replica(aside.log, aside.replica);
         disk.create_dir(&folder).map_err(|error| StorageError::io("create", &folder, error))?;
         sync_up(disk, &folder)?;
         disk.rename(&aside.dir, &dir).map_err(|error| StorageError::io("rename", &aside.dir, error))?;

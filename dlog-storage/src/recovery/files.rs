@@ -53,7 +53,8 @@ pub(super) fn sort<D: Disk>(
     is_needed: impl Fn(u64) -> bool,
     file_bytes: u64,
 ) -> Result<(Vec<IdleFile>, Vec<IdleFile>), StorageError> {
-    let (mut needed, mut spare) = (Vec::new(), Vec::new());
+    let mut needed = Vec::new();
+    let mut spare = Vec::new();
     for generation in files.iter().copied() {
         let path = format!("{}/{}", paths.journal, file_name(generation));
         let file = disk.open(&path).map_err(|error| StorageError::io("open", &path, error))?;
@@ -113,7 +114,8 @@ pub(super) fn move_to_quarantine<D: Disk>(
     disk.create_dir(&quarantine).map_err(|error| StorageError::io("create", &quarantine, error))?;
     let taken = list(disk, &quarantine)?;
     let free = (0u64..).map(|n| format!("{as_name}.{n}")).find(|name| !taken.contains(name));
-    let (from, to) = (format!("{dir}/{name}"), format!("{quarantine}/{}", free.expect("some number is free")));
+    let from = format!("{dir}/{name}");
+    let to = format!("{quarantine}/{}", free.expect("some number is free"));
     tracing::warn!(%from, %to, "quarantined files that nothing refers to");
     disk.rename(&from, &to).map_err(|error| StorageError::io("rename", &from, error))?;
     for dir in [quarantine.as_str(), &paths.dir, dir] {

@@ -93,7 +93,9 @@ impl NetEffect {
             }
             WriteOp::Direct { generation, position, frames } => {
                 let first = frames.first().map(|frame| frame.header.index);
-                if let Some(first_index) = first.filter(|_| *position == SEGMENT_HEADER_BYTES as u64) {
+                if let Some(first_index) = first
+                    && *position == SEGMENT_HEADER_BYTES as u64
+                {
                     self.direct.push((self.appends, SegmentName { first_index, generation: *generation }));
                 }
                 self.append(first, frames.last().map(|frame| frame.header.index));

@@ -134,7 +134,8 @@ fn read_group(
 
 impl<D: Disk> Replay<'_, D> {
     fn open(&mut self, from: &ReplicaCheckpoint) -> Result<(), StorageError> {
-        let (replica, log) = (from.state.replica, from.state.log);
+        let replica = from.state.replica;
+        let log = from.state.log;
         let net_effect = self.net_effects.get(replica);
         if let Some(until) = net_effect.and_then(|net_effect| net_effect.deleted) {
             return self.delete(replica, log, until);
@@ -165,7 +166,8 @@ impl<D: Disk> Replay<'_, D> {
     fn open_log(&self, log: LogId, replica: ReplicaId, state: &LogState) -> Result<Log<D>, StorageError> {
         let dir = self.paths.replica(log, replica);
         self.disk.create_dir(&dir).map_err(|error| StorageError::io("create", &dir, error))?;
-        let (identity, options) = (self.make.identity(log, replica), self.make.options(log));
+        let identity = self.make.identity(log, replica);
+        let options = self.make.options(log);
         let direct = self.net_effects.get(replica).map(NetEffect::direct).unwrap_or_default();
         Log::open(self.disk.clone(), &dir, identity, state, options, self.make.cache.clone(), &direct)
     }
@@ -231,7 +233,8 @@ impl<D: Disk> Replay<'_, D> {
             restored.log.sync()?;
             restored.log.set_replayed_at(None);
             if restored.meta.last_index != restored.log.last().index {
-                let (expected, found) = (restored.meta.last_index, restored.log.last().index);
+                let expected = restored.meta.last_index;
+                let found = restored.log.last().index;
                 let detail = format!("replica {replica} ends at {found} after replay, not at {expected}");
                 return Err(StorageError::Invalid { detail });
             }

@@ -114,7 +114,8 @@ impl ReplicaMeta {
             }
             WriteOp::Producers { index, .. } => {
                 if *index < self.local_start || Some(*index) < self.producers_newest {
-                    let (start, known) = (self.local_start, self.producers_newest);
+                    let start = self.local_start;
+                    let known = self.producers_newest;
                     return Err(format!("producers as of {index}, local start {start}, known as of {known:?}"));
                 }
                 self.label_producers(*index);

@@ -205,7 +205,8 @@ impl<D: Disk> SegmentSide<D> {
 
     /// Removes the folders of logs that have no replica here any more.
     fn remove_empty_dirs(&mut self) -> Result<(), StorageError> {
-        let (logs, mut any) = (&self.paths.logs, false);
+        let logs = &self.paths.logs;
+        let mut any = false;
         let used = BTreeSet::from_iter(self.replicas.values().map(|known| self.paths.log(known.meta.state.log)));
         let Ok(names) = self.disk.list(logs) else { return Ok(()) };
         for dir in names.iter().map(|name| format!("{logs}/{name}")).filter(|dir| !used.contains(dir)) {
@@ -213,9 +214,10 @@ impl<D: Disk> SegmentSide<D> {
             any |= self.disk.remove_dir(&dir).is_ok();
         }
         self.may_have_empty_dirs = false;
-        match any {
-            true => self.disk.sync_dir(logs).map_err(|error| self.poison.set(StorageError::sync(logs, error))),
-            false => Ok(()),
+        if any {
+            self.disk.sync_dir(logs).map_err(|error| self.poison.set(StorageError::sync(logs, error)))
+        } else {
+            Ok(())
         }
     }
 
@@ -227,7 +229,9 @@ impl<D: Disk> SegmentSide<D> {
             // The label in the older checkpoint is known only from the second checkpoint after a
             // start on.
             let older = known.producers.filter(|older| Some(*older) != known.tidied);
-            if let Some(older) = older.filter(|_| known.has_files) {
+            if let Some(older) = older
+                && known.has_files
+            {
                 let dir = self.paths.replica(entry.state.log, entry.state.replica);
                 known.has_files = producers::remove_before(&self.disk, &dir, older)?;
                 known.tidied = Some(older);

@@ -172,7 +172,8 @@ impl<D: Disk> DirectWriter<D> {
         metas: &BTreeMap<ReplicaId, ReplicaMeta>,
         group: u64,
     ) -> Result<Vec<Placement>, StorageError> {
-        let (mut placements, mut folders) = (Vec::new(), BTreeSet::new());
+        let mut placements = Vec::new();
+        let mut folders = BTreeSet::new();
         let is_unused = self.streams.is_empty() && self.once.is_empty() && self.owed.is_empty();
         if is_unused && frames(writes).map(Frame::encoded_bytes).sum::<usize>() < self.options.write_bytes {
             return Ok(placements);
@@ -180,7 +181,9 @@ impl<D: Disk> DirectWriter<D> {
         self.streams.values_mut().filter_map(|stream| stream.open.as_mut()).for_each(|open| open.next = open.end);
         for (replica, share) in shares(writes) {
             let start = metas.get(&replica).and_then(|meta| meta.last);
-            if let Some(start) = start.filter(|_| self.goes_directly(replica, &share)) {
+            if let Some(start) = start
+                && self.goes_directly(replica, &share)
+            {
                 match self.write(replica, &share, (start, group), &mut folders) {
                     Err(StorageError::Full { .. }) => self.give_up(replica)?,
                     direct => placements.extend(direct?),
@@ -301,7 +304,8 @@ impl<D: Disk> DirectWriter<D> {
                 folders.extend([self.paths.log(share.log), self.paths.logs.clone()]);
             }
         }
-        let (generation, mut position) = (open.generation, open.end);
+        let generation = open.generation;
+        let mut position = open.end;
         let placement = |(write, frames): &(usize, &[Frame])| {
             let placement = Placement { write: *write, generation, position };
             position += frames.iter().map(|frame| frame.encoded_bytes() as u64).sum::<u64>();

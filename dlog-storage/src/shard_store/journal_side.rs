@@ -149,9 +149,10 @@ impl<D: Disk> JournalSide<D> {
         group.created().for_each(|replica| self.direct_write.created(replica, group.position.number));
         self.appended.extend(group.appended());
         for write in &group.writes {
-            match write.ops.is_empty() {
-                true => self.unrecorded.insert(write.replica),
-                false => self.unrecorded.remove(&write.replica),
+            if write.ops.is_empty() {
+                self.unrecorded.insert(write.replica);
+            } else {
+                self.unrecorded.remove(&write.replica);
             };
         }
         for meta in metas {
@@ -193,7 +194,8 @@ impl<D: Disk> JournalSide<D> {
         for write in writes {
             for op in &write.ops {
                 let WriteOp::Producers { index, table } = op else { continue };
-                let (log_dir, dir) = (self.paths.log(write.log), self.paths.replica(write.log, write.replica));
+                let log_dir = self.paths.log(write.log);
+                let dir = self.paths.replica(write.log, write.replica);
                 let made = self.disk.create_dir(&dir).map_err(|error| StorageError::io("create", &dir, error));
                 made.map_err(|error| self.poison.judge(error))?;
                 let stored = producers::store(&self.disk, &dir, write.replica, *index, table);
@@ -214,8 +216,8 @@ impl<D: Disk> JournalSide<D> {
         let mut by_replica: SmallVec<[_; 8]> =
             writes.iter().enumerate().map(|(at, write)| (write.replica, at)).collect();
         by_replica.sort_unstable();
-        let (mut metas, mut commits) =
-            (Vec::with_capacity(writes.len()), SmallVec::from_elem(LogIndex::ZERO, writes.len()));
+        let mut metas = Vec::with_capacity(writes.len());
+        let mut commits = SmallVec::from_elem(LogIndex::ZERO, writes.len());
         for of_replica in by_replica.chunk_by(|one, other| one.0 == other.0) {
             let (replica, first) = of_replica[0];
             metas.push(self.meta_before(&writes[first])?);
@@ -238,7 +240,8 @@ impl<D: Disk> JournalSide<D> {
 
     /// A copy of the state to which a replica's first write of a group applies.
     fn meta_before(&self, write: &ReplicaWrite) -> Result<ReplicaMeta, StorageError> {
-        let (replica, known) = (write.replica, self.metas.get(&write.replica));
+        let replica = write.replica;
+        let known = self.metas.get(&write.replica);
         match write.ops.first() {
             Some(WriteOp::Create(_)) if known.is_some() || self.tombstones.contains_key(&replica) => {
                 Err(StorageError::ReplicaExists { replica })

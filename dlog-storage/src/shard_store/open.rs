@@ -49,11 +49,13 @@ impl<D: Disk> ShardStore<D> {
         segments.tombstones = recovered.replayed.tombstones;
         let tables = segments.load_tables(&[named_tables(&recovered.checkpoint), recovered.other_producers])?;
         let metas = segments.replicas.iter().map(|(replica, known)| (*replica, known.meta.clone())).collect();
-        let (tombstones, need) = (segments.tombstones.clone(), segments.need());
+        let tombstones = segments.tombstones.clone();
+        let need = segments.need();
         let direct_write =
             DirectWriter::new(disk.clone(), paths.clone(), identity, options.direct_write, options.log.segment_bytes);
         let journal = JournalSide::new(disk, paths, recovered.journal, direct_write, (metas, tombstones), need);
-        let (between, found_torn) = (VecDeque::new(), recovered.torn);
+        let between = VecDeque::new();
+        let found_torn = recovered.torn;
         let mut store = ShardStore { journal, segments, between, started_clean, found_torn };
         store.checkpoint(Vec::new())?;
         // After many starts in a row, the older checkpoint would keep one journal file per start.
@@ -131,7 +133,7 @@ fn find_table<D: Disk>(
     labels.sort_unstable();
     labels.dedup();
     for label in labels.into_iter().rev() {
-        let inside = before.iter().find_map(|(index, table)| table.clone().filter(|_| *index == label));
+        let inside = before.iter().find_map(|(index, table)| if *index == label { table.clone() } else { None });
         if let Some(table) = inside {
             return Ok((Some((label, table)), false));
         }

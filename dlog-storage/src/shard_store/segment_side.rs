@@ -53,7 +53,10 @@ pub(super) struct Replica<D: Disk> {
 
 impl<D: Disk> Replica<D> {
     pub(super) fn new(meta: ReplicaMeta, log: Option<Log<D>>) -> Replica<D> {
-        let (segment_bytes, table, producers, tidied) = (None, None, None, None);
+        let segment_bytes = None;
+        let table = None;
+        let producers = None;
+        let tidied = None;
         Replica { meta, log, segment_bytes, table, producers, has_files: false, tidied }
     }
 }

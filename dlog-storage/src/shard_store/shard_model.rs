@@ -57,9 +57,11 @@ impl Model {
                 replica.told = replica.told.max(write.commit);
             }
         }
-        for write in writes.iter().filter(|_| synced) {
-            if let Some(replica) = self.replicas.get_mut(&write.replica) {
-                replica.recorded = replica.told.min(replica.last().index);
+        if synced {
+            for write in writes.iter() {
+                if let Some(replica) = self.replicas.get_mut(&write.replica) {
+                    replica.recorded = replica.told.min(replica.last().index);
+                }
             }
         }
     }
@@ -175,7 +177,8 @@ impl ModelReplica {
         may_be_unreadable: &dyn Fn(&StorageError) -> bool,
     ) -> String {
         let Some(reader) = store.reader(replica.state.replica) else { return "no reader".to_string() };
-        let (mut next, end) = (replica.local_start.index.next(), self.last().index.next());
+        let mut next = replica.local_start.index.next();
+        let end = self.last().index.next();
         while next < end {
             match reader.read_frames(next, end, usize::MAX) {
                 Ok(read) => {

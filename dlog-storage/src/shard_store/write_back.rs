@@ -90,7 +90,7 @@ impl WriteBack {
     pub(super) fn due(&self) -> Option<ReplicaId> {
         let oldest = || self.by_age.first_key_value().map(|(_, replica)| *replica);
         self.largest(self.log_max)
-            .or_else(|| oldest().filter(|_| self.total > self.shard_max || self.owed.len() > self.logs_max))
+            .or_else(|| if self.total > self.shard_max || self.owed.len() > self.logs_max { oldest() } else { None })
     }
 
     /// A log that is worth a sync, if that should have about `part` bytes.

@@ -84,7 +84,8 @@ impl<D: Disk> Ballast<D> {
         }
         let file = self.file.as_ref().expect("just made");
         let end = self.have + budget.min(self.missing());
-        let (mut at, mut bytes) = (self.have, vec![0; WRITE_BYTES]);
+        let mut at = self.have;
+        let mut bytes = vec![0; WRITE_BYTES];
         while at < end {
             let count = (end - at).min(WRITE_BYTES as u64);
             fill_with_noise(&mut bytes, at);

@@ -84,7 +84,8 @@ impl<D: Disk> SpaceKeeper<D> {
     pub fn open(disk: D, shard: ShardId, options: SpaceOptions) -> Result<SpaceKeeper<D>, StorageError> {
         let dir = ShardPaths::new("", shard).dir;
         let ballast = Ballast::open(disk.clone(), &dir, options.ballast_bytes)?;
-        let (space, spares) = (DiskSpace::new(options), Spares::open(disk.clone(), &dir)?);
+        let space = DiskSpace::new(options);
+        let spares = Spares::open(disk.clone(), &dir)?;
         let mut keeper = SpaceKeeper {
             disk,
             space,
@@ -132,7 +133,8 @@ impl<D: Disk> SpaceKeeper<D> {
     /// Takes back the inodes that the next start needs, even on a disk that is full. It leaves a few
     /// for the temporary files of checkpoints.
     fn keep_spares_for_start(&mut self) -> Result<(), StorageError> {
-        let (wanted, free) = (self.spares_for_start(), self.inodes.map_or(0, |(inodes, _)| inodes.free));
+        let wanted = self.spares_for_start();
+        let free = self.inodes.map_or(0, |(inodes, _)| inodes.free);
         let lacking = self.spares.missing(wanted).saturating_sub(free.saturating_sub(INODES_FOR_CHECKPOINTS));
         StorageError::or_if_full(self.spares.grow(wanted - lacking), ())
     }

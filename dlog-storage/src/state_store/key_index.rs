@@ -137,7 +137,8 @@ impl KeyIndex {
     /// # Errors
     /// Those of RocksDB.
     pub fn retain(&self, keeps: impl Fn(ReplicaId) -> bool) -> Result<(), StorageError> {
-        let (mut keys, mut removed) = (self.db.raw_iterator(), Vec::new());
+        let mut keys = self.db.raw_iterator();
+        let mut removed = Vec::new();
         keys.seek([0]);
         while let Some(replica) = keys.key().and_then(<[u8]>::first_chunk).map(|id| ReplicaId(u64::from_be_bytes(*id)))
         {

@@ -157,7 +157,8 @@ impl StateDatabase {
     }
 
     fn state(&self, prefix: Vec<u8>) -> Result<RocksStateStore, StorageError> {
-        let (applied, synced) = (AtomicU64::new(0), AtomicU64::new(0));
+        let applied = AtomicU64::new(0);
+        let synced = AtomicU64::new(0);
         let store = RocksStateStore { database: self.clone(), prefix, applied, synced };
         let applied = self.read(&store.own_key("applied"))?.map_or(Ok(0), |value| {
             let bytes = value.as_slice().try_into();

@@ -68,7 +68,8 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
             let value = GroupValue::decode(value).map_err(|error| format!("{name}: {error}"))?;
             groups.insert(name, Group::load(value, now));
         }
-        let (staging, transactions) = (Staging::load(now, state)?, Transactions::load(now, state, EPOCH_MAX)?);
+        let staging = Staging::load(now, state)?;
+        let transactions = Transactions::load(now, state, EPOCH_MAX)?;
         let mut coordinator = Coordinator {
             groups,
             shared: BTreeMap::new(),
@@ -165,9 +166,10 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
                 outcome.answers.push((caller, deleted.map(|()| Answer::Done)));
             }
             Request::DeleteOffsets { group, partitions, topics } => {
-                let deleted = match self.queues.contains_key(&group) {
-                    true => self.remove_topics(now, &group, (&topics, &partitions), outcome),
-                    false => self.delete_offsets(&group, &partitions, &topics, &mut outcome.changes),
+                let deleted = if self.queues.contains_key(&group) {
+                    self.remove_topics(now, &group, (&topics, &partitions), outcome)
+                } else {
+                    self.delete_offsets(&group, &partitions, &topics, &mut outcome.changes)
                 };
                 outcome.answers.push((caller, deleted.map(|()| Answer::Done)));
             }
@@ -376,7 +378,8 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
 
 /// Answers a request for a list from the state of a replica that doesn't lead. It changes nothing.
 pub fn list_stored<C: Caller>(now: Now, state: &impl StateView, request: Request, caller: C) -> Option<Answer> {
-    let (mut coordinator, mut outcome) = (Coordinator::<C>::load(now.monotonic, state).ok()?, Outcome::default());
+    let mut coordinator = Coordinator::<C>::load(now.monotonic, state).ok()?;
+    let mut outcome = Outcome::default();
     coordinator.finish_shared(now, None, &mut outcome);
     coordinator.take(now, state, request, caller, &mut outcome);
     outcome.answers.pop()?.1.ok()

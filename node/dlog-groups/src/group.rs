@@ -114,14 +114,15 @@ impl<C: Caller> Group<C> {
             empty_since_ms: value.empty_since_ms,
             is_changed: false,
         };
-        group.phase = match group.members.is_empty() {
-            true => Phase::Empty,
-            false if value.is_assigned => Phase::Stable,
+        group.phase = if group.members.is_empty() {
+            Phase::Empty
+        } else if value.is_assigned {
+            Phase::Stable
+        } else if group.leader.is_empty() {
             // A rebalance was under way: only then is no leader stored.
-            false if group.leader.is_empty() => {
-                Phase::Preparing { until: now.plus(group.rebalance_timeout()), first: None }
-            }
-            false => Phase::Completing { until: now.plus(group.rebalance_timeout()) },
+            Phase::Preparing { until: now.plus(group.rebalance_timeout()), first: None }
+        } else {
+            Phase::Completing { until: now.plus(group.rebalance_timeout()) }
         };
         group
     }
@@ -135,10 +136,12 @@ impl<C: Caller> Group<C> {
         if !std::mem::take(&mut self.is_changed) {
             return None;
         }
-        self.empty_since_ms = match self.members.is_empty() {
-            true if self.empty_since_ms == 0 => now.wall_ms,
-            true => self.empty_since_ms,
-            false => 0,
+        self.empty_since_ms = if !self.members.is_empty() {
+            0
+        } else if self.empty_since_ms == 0 {
+            now.wall_ms
+        } else {
+            self.empty_since_ms
         };
         Some(self.save())
     }
@@ -265,7 +268,9 @@ impl<C: Caller> Group<C> {
         }
         let others = || self.members.iter().filter(|(id, _)| **id != join.member).map(|(_, member)| member);
         let sole = others().find(|member| join.instance.is_none() || member.instance != join.instance);
-        if let Some(reader) = sole.filter(|_| join.kind == SOLE_READER) {
+        if let Some(reader) = sole
+            && join.kind == SOLE_READER
+        {
             return Err(GroupError::InUse(format!("{} at {}", reader.client, reader.host.trim_start_matches('/'))));
         }
         let speaks = |name: &String| others().all(|member| member.metadata(name).is_some());
@@ -429,8 +434,10 @@ impl<C: Caller> Group<C> {
             return Err(GroupError::Fenced);
         }
         let is_instance_known = from.instance.is_none() || holder.is_some();
-        let member =
-            self.members.get_mut(&from.member).filter(|_| is_instance_known).ok_or(GroupError::UnknownMember)?;
+        if !is_instance_known {
+            return Err(GroupError::UnknownMember);
+        }
+        let member = self.members.get_mut(&from.member).ok_or(GroupError::UnknownMember)?;
         if from.generation != self.generation {
             return Err(GroupError::OldGeneration);
         }

@@ -208,8 +208,10 @@ impl Queue {
         let result = work(ledger, &mut step);
         self.bytes += ledger.runs.bytes;
         self.dead_ranges += ledger.dead.len();
-        for death in step.deaths.into_iter().filter(|_| self.stores_letters) {
-            self.deaths.note(turn.changes, &self.name, death, self.may_keep_deaths);
+        if self.stores_letters {
+            for death in step.deaths.into_iter() {
+                self.deaths.note(turn.changes, &self.name, death, self.may_keep_deaths);
+            }
         }
         self.touched.insert(partition);
         self.next_tick = self.next_tick.into_iter().chain(ledger.next_tick()).min();
@@ -287,10 +289,14 @@ impl Queue {
 
         let Settings { is_committed, lock, deliveries, delay_max, .. } = self.definition.settings;
         let may_grow = has_room && !self.is_full();
-        let end = |offer: &Offer| match may_grow {
-            true if is_committed => offer.stable_end,
-            true => offer.span.end,
-            false => 0,
+        let end = |offer: &Offer| {
+            if !may_grow {
+                0
+            } else if is_committed {
+                offer.stable_end
+            } else {
+                offer.span.end
+            }
         };
         let mut take =
             Take { held: Held { holder, round, until_ms: None }, wanted: exchange.count.into(), locks: Vec::new() };
@@ -308,19 +314,23 @@ impl Queue {
             }
         }
         let topics = self.definition.topics.iter().cloned().collect();
-        let (lock_ms, delay_max_ms) = (lock.as_millis() as u32, delay_max.as_millis() as u32);
+        let lock_ms = lock.as_millis() as u32;
+        let delay_max_ms = delay_max.as_millis() as u32;
         Exchanged { refused, locks: take.locks, has_jobs, topics, lock_ms, deliveries, is_committed, delay_max_ms }
     }
 
     fn settle(&mut self, turn: &mut Turn<'_>, Exchange { settlements, is_kafka, .. }: &Exchange) -> Vec<Refused> {
         let mut refused = Vec::new();
         let mut stopped = BTreeSet::new();
-        for (number, settlement) in (0..).zip(settlements).filter(|_| *is_kafka) {
-            let span = settlement.span;
-            let is_forbidden = settlement.verdict() == Verdict::Renew && !self.definition.settings.renews;
-            let fits = self.ledgers.get(&span.partition()).is_some_and(|ledger| ledger.refused(settlement).is_empty());
-            if (is_forbidden || !fits) && stopped.insert(span.partition()) {
-                refused.push(Refused { number, span });
+        if *is_kafka {
+            for (number, settlement) in (0..).zip(settlements) {
+                let span = settlement.span;
+                let is_forbidden = settlement.verdict() == Verdict::Renew && !self.definition.settings.renews;
+                let fits =
+                    self.ledgers.get(&span.partition()).is_some_and(|ledger| ledger.refused(settlement).is_empty());
+                if (is_forbidden || !fits) && stopped.insert(span.partition()) {
+                    refused.push(Refused { number, span });
+                }
             }
         }
         for (number, settlement) in (0..).zip(settlements) {
@@ -430,7 +440,9 @@ impl Queue {
         if turn.now.is_wall_trusted && std::mem::take(&mut self.has_restarted_locks) {
             self.with_each(turn, |ledger, step| ledger.runs.resume_locks(step));
         }
-        if let Some(pause) = pause.filter(|_| self.next_tick.is_some()) {
+        if let Some(pause) = pause
+            && self.next_tick.is_some()
+        {
             self.members.forgive(pause, now.plus(self.definition.settings.session));
             self.with_each(turn, |ledger, step| ledger.forgive(step, pause));
         }

@@ -89,7 +89,8 @@ impl SharedGroup {
 
     /// Takes what a heartbeat says. [`SharedGroup::assign`] answers it at the end of the step.
     pub(crate) fn hear(&mut self, now: Now, beat: Beat, changes: &mut Vec<Change>) -> Result<(), GroupError> {
-        let (id, mut inherited) = (beat.member.clone(), BTreeSet::new());
+        let id = beat.member.clone();
+        let mut inherited = BTreeSet::new();
         if beat.epoch != JOINS {
             self.check_sender(&id, beat.instance.as_ref())?.check_epoch(&beat)?;
         } else if let Some((old, holder)) = self.holder(beat.instance.as_ref()).filter(|(old, _)| **old != id) {
@@ -103,7 +104,8 @@ impl SharedGroup {
         if others + known.unwrap_or(&Member::default()).bytes_after(&beat)? > GROUP_BYTES_MAX {
             return Err(GroupError::Full);
         }
-        let (member, taken) = (self.members.entry(id.clone()).or_default(), self.owned.len());
+        let member = self.members.entry(id.clone()).or_default();
+        let taken = self.owned.len();
         member.target.append(&mut inherited);
         self.is_stale |= member.hear(now.monotonic, beat, &mut self.owned);
         self.bytes = others + member.bytes(&id);
@@ -146,7 +148,7 @@ impl SharedGroup {
 
     pub(crate) fn leave(&mut self, wall_ms: i64, leaver: &Leaver, changes: &mut Vec<Change>) -> Result<(), GroupError> {
         // An operator names a static member by its instance id alone.
-        let holder = self.holder(leaver.instance.as_ref()).filter(|_| leaver.member.is_empty());
+        let holder = if leaver.member.is_empty() { self.holder(leaver.instance.as_ref()) } else { None };
         let id = holder.map_or(&leaver.member, |(id, _)| id).clone();
         self.check_sender(&id, leaver.instance.as_ref())?;
         self.remove(wall_ms, &id, changes);
@@ -176,7 +178,8 @@ impl SharedGroup {
         if std::mem::take(&mut self.is_stale) {
             self.epoch = self.epoch.checked_add(1).unwrap_or(1);
             self.save(wall_ms, changes);
-            let (assignor, mut members) = (self.assignor(), Vec::from_iter(self.members.values_mut()));
+            let assignor = self.assignor();
+            let mut members = Vec::from_iter(self.members.values_mut());
             // A static member keeps its place when it gets a new id.
             members.sort_by(|one, other| one.instance.cmp(&other.instance));
             let shares = members.into_iter().map(|member| (&member.subscription.topics, &mut member.target));

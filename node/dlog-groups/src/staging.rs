@@ -69,7 +69,8 @@ impl<C> Staging<C> {
             staged.entry(group.to_owned()).or_default().insert(place, offset);
         }
         // Check ids start at the clock, above those of any earlier coordinator here.
-        let (next_check, connections) = (now.0, Connections::new(now));
+        let next_check = now.0;
+        let connections = Connections::new(now);
         Ok(Staging { staged, removed: Vec::new(), held: BTreeMap::new(), next_check, connections })
     }
 
@@ -98,7 +99,9 @@ impl<C> Staging<C> {
         caller: C,
         outcome: &mut Outcome<C>,
     ) {
-        let (id, producer, group) = (CheckId(self.next_check), check.producer.id, commit.from.group.clone());
+        let id = CheckId(self.next_check);
+        let producer = check.producer.id;
+        let group = commit.from.group.clone();
         if let Some(Err(late)) = connected.map(|at| self.connections.admit(now, (group.clone(), check.producer), at)) {
             return outcome.answers.push((caller, Err(late.into())));
         }

@@ -136,7 +136,8 @@ fn with_partition(mut key: Vec<u8>, partition: Partition) -> Vec<u8> {
 /// The partition that a committed offset's key ends with.
 pub(crate) fn partition_of(key: &[u8]) -> Option<Partition> {
     let bytes = key.last_chunk::<PARTITION_BYTES>()?;
-    let (topic, partition) = (bytes.first_chunk::<8>()?, bytes.last_chunk::<4>()?);
+    let topic = bytes.first_chunk::<8>()?;
+    let partition = bytes.last_chunk::<4>()?;
     Some((TopicId(u64::from_be_bytes(*topic)), PartitionIndex(u32::from_be_bytes(*partition))))
 }
 

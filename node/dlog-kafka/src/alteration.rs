@@ -175,11 +175,10 @@ impl Repeated {
     /// # Errors
     /// If this resource is among them.
     pub fn check(&self, resource_type: i8, name: &StrBytes) -> Result<(), KafkaError> {
-        match self.0.contains(&(resource_type, name.clone())) {
-            true => {
-                Err((ResponseError::InvalidRequest.code(), "the request names this resource more than once".into()))
-            }
-            false => Ok(()),
+        if self.0.contains(&(resource_type, name.clone())) {
+            Err((ResponseError::InvalidRequest.code(), "the request names this resource more than once".into()))
+        } else {
+            Ok(())
         }
     }
 }

@@ -12,7 +12,8 @@ const HOUR_MS: u64 = 3_600_000;
 
 /// All that Kafka's tools read of one node.
 pub fn of_node(context: &NodeContext) -> Vec<Config> {
-    let (auto_create, catalogue) = (context.config().auto_create_topics, context.catalogue());
+    let auto_create = context.config().auto_create_topics;
+    let catalogue = context.catalogue();
     let set = catalogue.topic_defaults().cloned().unwrap_or_default();
     let replicas = if set.replicas > 0 { set.replicas } else { catalogue.replicas_default() };
     let partitions = auto_create.filter(|partitions| *partitions > 0).unwrap_or(set.partitions.max(1));
@@ -44,7 +45,8 @@ pub fn of_node(context: &NodeContext) -> Vec<Config> {
 }
 
 fn expirations(all: Expirations) -> [Config; 2] {
-    let (minutes, ms) = (all.of_offsets().as_secs() / 60, all.of_producers().as_millis());
+    let minutes = all.of_offsets().as_secs() / 60;
+    let ms = all.of_producers().as_millis();
     let offsets = fixed(OFFSETS_RETENTION, minutes, Kind::Int, "How long a group without members keeps its offsets.");
     let producers = fixed(PRODUCER_EXPIRATION, ms, Kind::Int, "How long a partition remembers an idle producer.");
     [changeable(all.offsets_minutes.is_some(), offsets), changeable(all.producers_ms.is_some(), producers)]
@@ -56,7 +58,8 @@ pub fn of_cluster(context: &NodeContext) -> Vec<Config> {
 }
 
 fn fixed(name: &'static str, value: impl ToString, kind: Kind, meaning: &str) -> Config {
-    let (value, documentation) = (value.to_string(), Some(meaning.to_owned()));
+    let value = value.to_string();
+    let documentation = Some(meaning.to_owned());
     Config { name, value, source: Source::Node, kind, fixed: true, default: None, inherited: None, documentation }
 }
 

@@ -115,7 +115,8 @@ pub fn only_of_dlog(catalogue: &Catalogue, info: &TopicInfo) -> Vec<Config> {
 
 fn configs(catalogue: &Catalogue, info: &TopicInfo, settings: impl Iterator<Item = &'static Setting>) -> Vec<Config> {
     let config = |setting: &'static Setting| {
-        let (own, default) = (info.settings.own(setting), default_of(setting, info.replicas));
+        let own = info.settings.own(setting);
+        let default = default_of(setting, info.replicas);
         (own.is_some() || !setting.is_hidden).then(|| Config {
             name: setting.kafka_name,
             source: match own {

@@ -117,7 +117,8 @@ impl Connection {
 
     fn log_slow_login(&self, broker: Option<&Broker>) {
         if let Some(times) = broker.and_then(|broker| broker.context().warns("a slow login")) {
-            let (client, remote) = (self.session.client.as_str(), self.info.remote);
+            let client = self.session.client.as_str();
+            let remote = self.info.remote;
             tracing::warn!(client, ?remote, times, "the connection was closed: its login took over {LOGIN_TIMEOUT:?}");
         }
     }
@@ -128,7 +129,8 @@ impl Connection {
         broker: &impl Fn() -> Option<Broker>,
         closing: &CancellationToken,
     ) -> Result<Infallible, Fault> {
-        let (mut first, deadline) = (Some(first), Instant::now() + LOGIN_TIMEOUT);
+        let mut first = Some(first);
+        let deadline = Instant::now() + LOGIN_TIMEOUT;
         loop {
             if let (Some(caller), count) = (self.login.caller.clone(), self.login.count) {
                 let mut logged_out = std::pin::pin!(when_woken(caller.loses(None)));
@@ -211,7 +213,9 @@ impl Connection {
         mut memory: Reservation,
         broker: Option<Broker>,
     ) -> Result<Option<(EncodedResponse, Reservation)>, Fault> {
-        if let Some(broker) = broker.as_ref().filter(|_| self.login.expects_bare_message()) {
+        if let Some(broker) = broker.as_ref()
+            && self.login.expects_bare_message()
+        {
             return Ok(Some((
                 self.login.authenticate_bare(broker.context().auth(), &self.info, &bytes).await?,
                 memory,
@@ -229,7 +233,8 @@ impl Connection {
         }
         let decoded = memory.bytes() + request.decoded_bytes();
         if decoded > RESERVATION_BYTES_MAX {
-            let (key, elements) = (request.key(), request.elements());
+            let key = request.key();
+            let elements = request.elements();
             return Err(Fault::Refused(format!(
                 "{key:?} with {elements} list elements, which exceeds the memory limit for one request"
             )));

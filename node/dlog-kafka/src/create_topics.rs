@@ -144,7 +144,8 @@ fn details(
     let config = |config: configs::Config| {
         // Kafka repeats the given text here, and normalises it only in DescribeConfigs.
         let given = topic.configs.iter().rfind(|given| given.name.as_str() == config.name);
-        let given = given.and_then(|given| given.value.clone()).filter(|_| config.source == configs::Source::Topic);
+        let given =
+            if config.source == configs::Source::Topic { given.and_then(|given| given.value.clone()) } else { None };
         CreatableTopicConfigs::default()
             .with_name(StrBytes::from_static_str(config.name))
             .with_value(Some(given.unwrap_or_else(|| StrBytes::from_string(config.value))))
@@ -156,8 +157,9 @@ fn details(
         .with_replication_factor(info.replicas as i16)
         .with_configs(Some(configs::of_topic(&broker.context().catalogue(), &info).into_iter().map(config).collect()));
     // With `validate_only` the topic gets no id.
-    match version >= IDS_SINCE && created.response.created {
-        true => result.with_topic_id(topic_ids::uuid_of(broker.context().cluster_id(), info.topic)),
-        false => result,
+    if version >= IDS_SINCE && created.response.created {
+        result.with_topic_id(topic_ids::uuid_of(broker.context().cluster_id(), info.topic))
+    } else {
+        result
     }
 }

@@ -20,7 +20,8 @@ const MARKERS_WAIT: Duration = Duration::from_secs(1);
 /// Handles each partition on its own: one may fail and another succeed.
 pub async fn answer(broker: &Broker, request: DeleteRecordsRequest) -> DeleteRecordsResponse {
     // All deletions start before the first one is awaited, so they run in parallel.
-    let (mut begun, deadline) = (Vec::new(), Instant::now() + MARKERS_WAIT);
+    let mut begun = Vec::new();
+    let deadline = Instant::now() + MARKERS_WAIT;
     for topic in &request.topics {
         for partition in &topic.partitions {
             begun.push(begin(broker, &topic.name, partition, deadline).await);
@@ -63,7 +64,8 @@ async fn begin(
     };
     // Clients know this error from elections.
     let progress = replica.leader_progress(deadline).await.map_err(|_| ResponseError::NotLeaderOrFollower.code())?;
-    let (mut watch, end) = (replica.watch(), to.unwrap_or(progress.high_watermark));
+    let mut watch = replica.watch();
+    let end = to.unwrap_or(progress.high_watermark);
     let ended = watch.wait_for(|progress| progress.open_from.is_none_or(|first| first >= end));
     // After the deadline, the trim stops at the open transaction, or is refused.
     drop(tokio::time::timeout_at(deadline, ended).await);

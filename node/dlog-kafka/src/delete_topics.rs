@@ -35,7 +35,7 @@ pub async fn answer(broker: &Broker, request: DeleteTopicsRequest, version: i16)
             result.topic_id = topic_ids::uuid_of(broker.context().cluster_id(), dlog_core::TopicId(deleted.topic_id));
         }
         let (error, text) = broker.code_and_text(ApiKey::DeleteTopics, done.map(drop));
-        result.with_error_code(error).with_error_message(text.filter(|_| version >= TEXTS_SINCE))
+        result.with_error_code(error).with_error_message(if version >= TEXTS_SINCE { text } else { None })
     };
     let results = each_once(topics, key, |topic| translate(broker, topic), delete).await;
     DeleteTopicsResponse::default().with_responses(results.into_iter().map(result).collect())

@@ -39,7 +39,7 @@ pub async fn answer(
                     keys.is_none_or(|keys| keys.iter().any(|key| key.as_str() == config.name))
                 };
                 let selected = configs.into_iter().filter(wanted).map(|config| Config {
-                    documentation: config.documentation.filter(|_| request.include_documentation),
+                    documentation: if request.include_documentation { config.documentation } else { None },
                     ..config
                 });
                 result.with_configs(
@@ -97,7 +97,8 @@ async fn describe(
 /// The gaps of the partitions that a mirror asks for. Kafka's protocol has no other place for them.
 fn gaps_of_recoveries(broker: &Broker, resource: &DescribeConfigsResource) -> Vec<DescribeConfigsResourceResult> {
     let catalogue = broker.context().catalogue();
-    let topic = catalogue.topic_by_name(&resource.resource_name).filter(|_| resource.resource_type == configs::TOPIC);
+    let topic =
+        if resource.resource_type == configs::TOPIC { catalogue.topic_by_name(&resource.resource_name) } else { None };
     let keys = resource.configuration_keys.iter().flatten();
     let asked = BTreeSet::from_iter(keys.filter_map(|key| key.strip_prefix(CONFIG_PREFIX)?.parse::<u32>().ok()));
     let config = |index| {
@@ -134,8 +135,9 @@ fn message(config: Config, with_synonyms: bool, version: i16) -> DescribeConfigs
         } else {
             Vec::new()
         });
-    match version >= KINDS_SINCE {
-        true => result.with_config_type(kind as i8).with_documentation(documentation.map(StrBytes::from_string)),
-        false => result,
+    if version >= KINDS_SINCE {
+        result.with_config_type(kind as i8).with_documentation(documentation.map(StrBytes::from_string))
+    } else {
+        result
     }
 }

@@ -33,7 +33,8 @@ pub async fn answer(broker: &Broker, request: DescribeProducersRequest) -> Descr
 
 async fn producers(broker: &Broker, topic: &TopicName, index: i32) -> Result<Vec<ProducerState>, i16> {
     let (replica, _) = broker.leading(Operation::Read, topic, index, -1)?;
-    let (known, reader) = (replica.producers().await, PartitionReader::new(&replica, Isolation::Uncommitted));
+    let known = replica.producers().await;
+    let reader = PartitionReader::new(&replica, Isolation::Uncommitted);
     broker.budget.add(known.len() * PRODUCER_BYTES).await.map_err(|_| ResponseError::RequestTimedOut.code())?;
     let mut states = Vec::with_capacity(known.len());
     for status in known {

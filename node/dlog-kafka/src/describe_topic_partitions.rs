@@ -86,7 +86,8 @@ fn choose<'a>(
     begin: Option<(&str, i32)>,
     limit: usize,
 ) -> (Vec<Part<'a>>, Option<(&'a str, usize)>) {
-    let (mut parts, mut left) = (Vec::new(), limit);
+    let mut parts = Vec::new();
+    let mut left = limit;
     for name in names.iter().copied().filter(|name| begin.is_none_or(|(first, _)| *name >= first)) {
         let info = catalogue.topic_by_name(name);
         let partitions = info.map_or(0, |info| info.partitions as usize);

@@ -40,7 +40,8 @@ enum Election {
 
 impl Election {
     fn of(catalogue: &Catalogue, state: &PartitionState, election_type: i8) -> Election {
-        let (preferred, leader) = (state.replicas[0], state.leader.map(|(node, _)| node));
+        let preferred = state.replicas[0];
+        let leader = state.leader.map(|(node, _)| node);
         match (election_type, leader) {
             (UNCLEAN, Some(_)) => Election::NotNeeded,
             (UNCLEAN, None) => Election::Unclean,

@@ -60,7 +60,9 @@ pub async fn answer(
     };
     let replicas = replicas(broker, request.version(), &asked);
     let memory = collect(broker, session, &asked, replicas, &mut fetch.parts).await;
-    let (mut topics, mut leaders, mut bytes) = (Vec::<TopicAnswer>::new(), BTreeSet::new(), 0);
+    let mut topics = Vec::<TopicAnswer>::new();
+    let mut leaders = BTreeSet::new();
+    let mut bytes = 0;
     fetch.parts.finish(fetch.id != 0, |part| {
         if matches!(replicas, Replicas::Near(_)) {
             session.redirects.send_to_leader(broker, part);
@@ -68,11 +70,14 @@ pub async fn answer(
         part.count(broker);
         let Some(mut answer) = part.take_answer() else { return };
         bytes += answer.batches.iter().map(Bytes::len).sum::<usize>();
-        if let Some((node, term)) = part.leader.filter(|_| request.version() >= LEADERS_SINCE) {
+        if let Some((node, term)) = part.leader
+            && request.version() >= LEADERS_SINCE
+        {
             answer.leader = Some((broker_id(node).0, errors::epoch(term)));
             leaders.insert(node);
         }
-        let (name, id) = (&part.topic.name, part.topic.id.unwrap_or_default());
+        let name = &part.topic.name;
+        let id = part.topic.id.unwrap_or_default();
         match topics.last_mut().filter(|last| (&last.name, last.id) == (name, id)) {
             Some(last) => last.partitions.push(answer),
             None => topics.push(TopicAnswer { name: name.clone(), id, partitions: vec![answer] }),

@@ -127,17 +127,15 @@ impl Writer {
     /// Writes the length of a list or of records.
     fn count(&mut self, count: usize) {
         let count = u32::try_from(count).expect("answers are bounded far below");
-        match self.is_flexible() {
-            true => self.varint(count + 1),
-            false => self.open.put_u32(count),
-        }
+        if self.is_flexible() { self.varint(count + 1) } else { self.open.put_u32(count) }
     }
 
     fn text(&mut self, text: &str) {
-        match self.is_flexible() {
-            true => self.count(text.len()),
+        if self.is_flexible() {
+            self.count(text.len());
+        } else {
             // The name came from the request, where its length had 16 bits as well.
-            false => self.open.put_u16(text.len() as u16),
+            self.open.put_u16(text.len() as u16);
         }
         self.open.put_slice(text.as_bytes());
     }

@@ -58,7 +58,9 @@ pub async fn read_request(
     if length > ANONYMOUS_BYTES_MAX && !is_authenticated {
         return Err(Fault::NoLogin);
     }
-    if let Some(caller) = caller.filter(|_| is_produce || is_fetch) {
+    if let Some(caller) = caller
+        && (is_produce || is_fetch)
+    {
         caller.throttle(if is_fetch { Direction::Consume } else { Direction::Produce }, 0).await;
     }
     let mut request = Arriving::new(length, memory);
@@ -104,7 +106,8 @@ async fn write(
     answer: EncodedResponse,
     mut memory: Reservation,
 ) -> Result<(), Fault> {
-    let (mut held, mut parts) = (answer.bytes(), answer.parts);
+    let mut held = answer.bytes();
+    let mut parts = answer.parts;
     // The first part stays in memory until all of it is sent.
     let mut first_bytes = parts.front().map_or(0, Bytes::len);
     while !parts.is_empty() {

@@ -36,7 +36,8 @@ pub async fn handle(
     mut request: Request,
     memory: &mut Reservation,
 ) -> Result<Option<EncodedResponse>, Fault> {
-    let (key, version) = (request.key(), request.version());
+    let key = request.key();
+    let version = request.version();
     let call = Call { broker, key, version };
     match key {
         ApiKey::Produce => {

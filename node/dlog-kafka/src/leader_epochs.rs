@@ -54,7 +54,7 @@ async fn end_of(
     // segment yet.
     replica.in_segments(end, deadline).await.map_err(to_kafka)?;
     // The first entry of the current term may not be in a segment yet.
-    let found = replica.term_end(wanted).filter(|_| wanted < current);
+    let found = if wanted < current { replica.term_end(wanted) } else { None };
     let (term, next) = found.unwrap_or((wanted, None));
     Ok(Some((term, next.map_or(end, |next| next.min(end)))))
 }

@@ -46,7 +46,8 @@ pub async fn answer(broker: &Broker, request: ListOffsetsRequest, version: i16) 
     // confirm them together.
     let questions = request.topics.iter().flat_map(|topic| topic.partitions.iter().map(|part| (&topic.name, part)));
     let visits = questions.map(|(topic, partition)| {
-        let (asked, what) = (ask(broker, topic, partition, version), partition.timestamp);
+        let asked = ask(broker, topic, partition, version);
+        let what = partition.timestamp;
         async move { asked?.find(what, isolation, deadline).await.map_err(|error| broker.number_of_read(&error)) }
     });
     let mut all_found = each_partition(visits.collect()).await.into_iter();
@@ -57,7 +58,7 @@ pub async fn answer(broker: &Broker, request: ListOffsetsRequest, version: i16) 
             let response = ListOffsetsPartitionResponse::default().with_partition_index(partition.partition_index);
             partitions.push(match found {
                 Ok(Some(Found { offset, time, term })) => {
-                    let epoch = term.filter(|_| version >= EPOCHS_SINCE).map_or(-1, errors::epoch);
+                    let epoch = if version >= EPOCHS_SINCE { term.map_or(-1, errors::epoch) } else { -1 };
                     response.with_offset(offset.0 as i64).with_timestamp(time.0).with_leader_epoch(epoch)
                 }
                 // Kafka's values for "no such record".

@@ -109,7 +109,8 @@ pub async fn answer(
 /// Returns a topic of the request as an answer with an error repeats it, and what it means. An id
 /// wins over a name: Java's client sends an empty name with it.
 fn meant(broker: &Broker, mut topic: MetadataRequestTopic, version: i16) -> (MetadataRequestTopic, Wanted) {
-    let wanted = match topic.name.as_ref().filter(|_| topic.topic_id.is_nil()) {
+    let name = if topic.topic_id.is_nil() { topic.name.as_ref() } else { None };
+    let wanted = match name {
         Some(name) if broker.may(Permission::topic(Operation::Describe, name)).is_err() => {
             Err(ResponseError::TopicAuthorizationFailed)
         }
@@ -282,7 +283,7 @@ pub fn broker_id(node: NodeId) -> BrokerId {
 pub fn endpoint(context: &NodeContext, node: NodeId) -> Option<(String, i32)> {
     let known = context.client_address(node);
     let own = || context.config().clients.get(context.listener()).map(|client| client.advertise.clone());
-    let address = known.or_else(|| own().filter(|_| node == context.node_id()))?;
+    let address = known.or_else(|| if node == context.node_id() { own() } else { None })?;
     host_and_port(&address).map(|(host, port)| (host, port.into()))
 }
 

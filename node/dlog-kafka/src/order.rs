@@ -68,7 +68,9 @@ impl Order {
 
     /// Notes that the newest batch of a run was refused before it reached its shard.
     pub fn stop(&self, log: LogId, error: &ErrorDetail) {
-        if let Some(run) = self.lock().runs.get_mut(&log).filter(|_| error.is_retryable()) {
+        if let Some(run) = self.lock().runs.get_mut(&log)
+            && error.is_retryable()
+        {
             run.stopped.get_or_insert_with(|| error.clone());
         }
     }

@@ -39,7 +39,8 @@ pub fn describe(
     broker: &Broker,
     request: &DescribeUserScramCredentialsRequest,
 ) -> DescribeUserScramCredentialsResponse {
-    let (catalogue, key) = (broker.context().catalogue(), ApiKey::DescribeUserScramCredentials);
+    let catalogue = broker.context().catalogue();
+    let key = ApiKey::DescribeUserScramCredentials;
     let passwords = catalogue.access().passwords();
     // Consoles ask every cluster. Without authentication and without passwords there is nothing to hide.
     let allowed =
@@ -76,7 +77,8 @@ pub fn describe(
 
 /// Changes the users one by one. If one fails, the others are still changed.
 pub async fn alter(broker: &Broker, request: AlterUserScramCredentialsRequest) -> AlterUserScramCredentialsResponse {
-    let (mut by_user, mut results) = (BTreeMap::<&StrBytes, Vec<Alteration>>::new(), Vec::new());
+    let mut by_user = BTreeMap::<&StrBytes, Vec<Alteration>>::new();
+    let mut results = Vec::new();
     request.deletions.iter().for_each(|it| by_user.entry(&it.name).or_default().push((it.mechanism, None)));
     request.upsertions.iter().for_each(|it| by_user.entry(&it.name).or_default().push((it.mechanism, Some(it))));
     let arrived = Instant::now();
@@ -96,7 +98,8 @@ pub async fn alter(broker: &Broker, request: AlterUserScramCredentialsRequest) -
 
 fn change_of(broker: &Broker, user: &str, alterations: &[Alteration]) -> Result<ChangeAccessRequest, KafkaError> {
     check_user_name(user, LEVEL).map_err(|why| refusal(UnacceptableCredential, why))?;
-    let (mut change, mut seen) = (ChangeAccessRequest::default(), BTreeSet::new());
+    let mut change = ChangeAccessRequest::default();
+    let mut seen = BTreeSet::new();
     for (number, new) in alterations {
         let unknown = || refusal(UnsupportedSaslMechanism, "the mechanisms are SCRAM-SHA-256 and SCRAM-SHA-512");
         let mechanism = Mechanism::numbered((*number).into()).ok_or_else(unknown)?;

@@ -87,9 +87,10 @@ impl Refusal {
     fn of(broker: &Broker, log: Option<LogId>, error: &ErrorDetail) -> Refusal {
         broker.context().metrics().error(error.code);
         let number = errors::number(error);
-        let leader = match number == ResponseError::NotLeaderOrFollower.code() {
-            true => log.and_then(|log| other_leader(broker, log)),
-            false => None,
+        let leader = if number == ResponseError::NotLeaderOrFollower.code() {
+            log.and_then(|log| other_leader(broker, log))
+        } else {
+            None
         };
         Refusal { error: number, text: error.message.clone(), leader }
     }
@@ -158,7 +159,8 @@ impl Admitted {
     /// of the failure.
     pub async fn answer(self, broker: &Broker, order: &Order) -> Result<Option<ProduceResponse>, Fault> {
         let Admitted { request, version, parts } = self;
-        let (mut parts, mut leaders) = (parts.into_iter(), BTreeSet::new());
+        let mut parts = parts.into_iter();
+        let mut leaders = BTreeSet::new();
         let mut response = ProduceResponse::default();
         for topic in request.topic_data {
             let mut partitions = Vec::with_capacity(topic.partition_data.len());
@@ -213,7 +215,8 @@ async fn send(broker: &Broker, order: &Order, version: i16, mut submission: Subm
             return refused(log, &error, refusal);
         }
     };
-    let (log, deadline) = (checked.log, submission.deadline.max(Instant::now() + CHECK_WAIT_MIN));
+    let log = checked.log;
+    let deadline = submission.deadline.max(Instant::now() + CHECK_WAIT_MIN);
     checked.origin = Origin::Producer;
     submission.batch = match checked
         .admit(broker.context(), header, submission.batch, deadline)
@@ -222,7 +225,8 @@ async fn send(broker: &Broker, order: &Order, version: i16, mut submission: Subm
     {
         Ok(batch) => batch,
         Err(error) => {
-            let (is_invalid, error) = (is_invalid_record(&error), ErrorDetail::from(error));
+            let is_invalid = is_invalid_record(&error);
+            let error = ErrorDetail::from(error);
             let mut refusal = Refusal::of(broker, Some(log), &error);
             if is_invalid {
                 refusal.error = ResponseError::InvalidRecord.code();
@@ -331,7 +335,8 @@ impl Part {
     }
 
     async fn answer(self, broker: &Broker, order: &Order, version: i16) -> Result<Acked, Refusal> {
-        let (log, producer) = (self.log, self.producer);
+        let log = self.log;
+        let producer = self.producer;
         let mut answer = match self.state {
             State::Refused(refusal) => Err(refusal),
             State::Sent(submission, checked, sent) => acked(broker, order, version, submission, checked, sent).await,
@@ -397,7 +402,8 @@ fn message(
     let response = PartitionProduceResponse::default().with_index(index);
     // Kafka names no log start with these errors.
     let without_start = [ResponseError::MessageTooLarge.code(), ResponseError::NotLeaderOrFollower.code()];
-    let log = log.filter(|_| !answer.as_ref().is_err_and(|refusal| without_start.contains(&refusal.error)));
+    let has_no_start = answer.as_ref().is_err_and(|refusal| without_start.contains(&refusal.error));
+    let log = if has_no_start { None } else { log };
     // If the producer is unknown and the log start is missing, Kafka's Java client repeats the
     // request forever.
     let log_start =
@@ -410,7 +416,10 @@ fn message(
         Err(Refusal { error, text, leader }) => {
             let text = (version >= TEXTS_SINCE && !text.is_empty()).then(|| StrBytes::from_string(text));
             let response = response.with_error_code(error).with_base_offset(-1).with_error_message(text);
-            let Some((node, term)) = leader.filter(|_| version >= LEADERS_SINCE) else { return response };
+            let Some((node, term)) = leader else { return response };
+            if version < LEADERS_SINCE {
+                return response;
+            }
             let leader =
                 LeaderIdAndEpoch::default().with_leader_id(broker_id(node)).with_leader_epoch(errors::epoch(term));
             response.with_current_leader(leader)

@@ -15,9 +15,10 @@ pub async fn answer(broker: &Broker, request: &InitProducerIdRequest) -> InitPro
         Ok((first, _)) => response.with_producer_id(ProducerId(first.0)).with_producer_epoch(0),
         Err(error) => {
             broker.context().metrics().error(error.code);
-            let number = match error.is_retryable() {
-                true => ResponseError::CoordinatorLoadInProgress.code(),
-                false => errors::number(&error),
+            let number = if error.is_retryable() {
+                ResponseError::CoordinatorLoadInProgress.code()
+            } else {
+                errors::number(&error)
             };
             broker.count_error(ApiKey::InitProducerId, number);
             response.with_error_code(number)

@@ -46,7 +46,8 @@ pub async fn alter(
         return answer.with_error_code(error).with_error_message(text).with_responses(topics);
     }
     let catalogue = broker.context().catalogue();
-    let (mut checks, mut wanted) = (Vec::new(), Vec::new());
+    let mut checks = Vec::new();
+    let mut wanted = Vec::new();
     for topic in &request.topics {
         for partition in &topic.partitions {
             checks.push(check(&catalogue, &topic.name, partition).map(|valid| wanted.push(valid)));

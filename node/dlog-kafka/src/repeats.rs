@@ -53,7 +53,8 @@ impl Distinct for MetadataRequest {
         if let Some(topics) = &mut self.topics {
             // One of name and id decides which topic is meant, so the other must not tell two
             // elements apart.
-            let (mut names, mut ids) = (HashSet::new(), HashSet::new());
+            let mut names = HashSet::new();
+            let mut ids = HashSet::new();
             topics.retain(|topic| {
                 let name = topic.name.clone().filter(|name| !name.is_empty() || topic.topic_id.is_nil());
                 name.is_none_or(|name| names.insert(name))

@@ -101,7 +101,7 @@ impl Request {
         let [key, version] = [0, 2].map(|at| i16::from_be_bytes([first[at], first[at + 1]]));
         let correlation = i32::from_be_bytes([first[4], first[5], first[6], first[7]]);
         let api = apis::by_number(key).ok_or_else(|| Fault::Refused(unknown_api(key, version)))?;
-        let dropped_version = Some(version).filter(|_| dropped_versions::is_translated(api.key, version));
+        let dropped_version = if dropped_versions::is_translated(api.key, version) { Some(version) } else { None };
         let is_newer = newer_versions::of(api.key) == Some(version);
         if !api.versions.contains(&version) && dropped_version.is_none() && !is_newer {
             return match api.key {
@@ -117,11 +117,12 @@ impl Request {
         let client_id =
             StrBytes::from_utf8(bytes.slice_ref(client_id)).map_err(|error| malformed(error.to_string()))?;
         let body = dropped_versions::request(api.key, version, bytes.slice_ref(body));
-        let (body, added) = match is_newer {
-            true => newer_versions::request(api.key, body)
+        let (body, added) = if is_newer {
+            newer_versions::request(api.key, body)
                 .map(|(body, added)| (body, Some(added)))
-                .ok_or_else(|| malformed(shape::Malformed::Short.to_string()))?,
-            false => (body, None),
+                .ok_or_else(|| malformed(shape::Malformed::Short.to_string()))?
+        } else {
+            (body, None)
         };
         let version = version.clamp(*api.versions.start(), *api.versions.end());
         let elements = shape::check(api.fields, version, flexible, api.brokers_tags, elements_max, &body)
@@ -213,10 +214,12 @@ pub(super) fn client_id_of(bytes: &[u8]) -> Option<&str> {
 }
 
 fn unsupported_version(api: &Api, version: i16) -> String {
-    let (from, to) = (api.versions.start(), api.newest());
-    let cure = match version < *from {
-        true => "remove the setting that pins it to an old Kafka (such as api_version), or upgrade it",
-        false => "let it negotiate versions, or set it to an older Kafka",
+    let from = api.versions.start();
+    let to = api.newest();
+    let cure = if version < *from {
+        "remove the setting that pins it to an old Kafka (such as api_version), or upgrade it"
+    } else {
+        "let it negotiate versions, or set it to an older Kafka"
     };
     format!("{:?} in version {version}, but dlog supports {from} to {to}; {cure}", api.key)
 }

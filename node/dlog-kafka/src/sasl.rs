@@ -53,7 +53,9 @@ impl Login {
     /// If it isn't authenticated. Kafka's protocol has no answer for that, so the connection ends.
     pub(super) async fn caller(&mut self, context: &NodeContext, connection: &ConnectionInfo) -> Result<Caller, Fault> {
         if self.caller.is_none() && self.mechanism.is_none() {
-            let (auth, transport, address) = (context.auth(), &connection.transport, connection.address());
+            let auth = context.auth();
+            let transport = &connection.transport;
+            let address = connection.address();
             self.caller = match without_tls(context, connection) {
                 WithoutTls::Anonymous => auth.log_in_at_anonymous_listener(transport, address).ok(),
                 _ => auth.log_in(transport, address, None).ok(),
@@ -73,7 +75,8 @@ impl Login {
         request: &mut Request,
     ) -> Result<EncodedResponse, Fault> {
         let asked: SaslHandshakeRequest = request.decode()?;
-        let (is_plain, allowed) = (connection.transport.is_plain(), without_tls(context, connection));
+        let is_plain = connection.transport.is_plain();
+        let allowed = without_tls(context, connection);
         let offered = || Mechanism::all(context.auth()).filter(|it| !is_plain || it.is_offered(allowed));
         let chosen = offered().find(|it| it.name() == asked.mechanism.as_str());
         let is_in_turn =
@@ -100,7 +103,8 @@ impl Login {
         connection: &ConnectionInfo,
         request: &mut Request,
     ) -> Result<EncodedResponse, Fault> {
-        let (asked, answer): (SaslAuthenticateRequest, _) = (request.decode()?, SaslAuthenticateResponse::default());
+        let asked: SaslAuthenticateRequest = request.decode()?;
+        let answer = SaslAuthenticateResponse::default();
         let Some(expected) = self.expected.take() else {
             return request
                 .answer(&answer.with_error_code(ResponseError::IllegalSaslState.code()).with_error_message(None));
@@ -108,7 +112,7 @@ impl Login {
         let answer = match self.advance(expected.take(auth, connection, &asked.auth_bytes).await).await {
             Ok(reply) => {
                 let lifetime_ms =
-                    self.caller.as_ref().and_then(Caller::renews_within_ms).filter(|_| request.version() > 0);
+                    if request.version() > 0 { self.caller.as_ref().and_then(Caller::renews_within_ms) } else { None };
                 let answer = answer.with_session_lifetime_ms(lifetime_ms.unwrap_or(0).min(LIFETIME_MS_MAX));
                 answer.with_auth_bytes(reply.into()).with_error_message(None)
             }

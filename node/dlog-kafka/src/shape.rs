@@ -225,7 +225,8 @@ impl<'a> Walk<'a> {
         }
         let count = self.varint()?;
         for _ in 0..self.add_elements(count as usize)? {
-            let (tag, length) = (self.varint()?, self.varint()? as usize);
+            let tag = self.varint()?;
+            let length = self.varint()? as usize;
             let known = fields.iter().find_map(|field| match field.kind {
                 Kind::Tagged(number, kind) if number == tag && field.is_in(self.version) => Some(*kind),
                 _ => None,

@@ -23,7 +23,10 @@ pub fn count_request(stats: &KafkaStats, key: ApiKey) {
 
 /// Counts an error that a client gets. The code 0 is no error.
 pub fn count_error(stats: &KafkaStats, key: ApiKey, error: i16) {
-    if let Some(request) = index_of(key).filter(|_| error != 0 && ERRORS.contains(&error)) {
+    if let Some(request) = index_of(key)
+        && error != 0
+        && ERRORS.contains(&error)
+    {
         stats.count_error(request, error.abs_diff(ERRORS.start).into());
     }
 }

@@ -18,11 +18,13 @@ pub async fn each_once<Topic, Key: Hash + Eq, Checked, Done, Results: Future<Out
 ) -> Vec<(Topic, Result<Done, KafkaError>)> {
     let mut is_repeated = HashMap::new();
     topics.retain(|topic| !*is_repeated.entry(key(topic)).and_modify(|again| *again = true).or_insert(false));
-    let (mut passed, mut checks) = (Vec::new(), Vec::new());
+    let mut passed = Vec::new();
+    let mut checks = Vec::new();
     for topic in &topics {
-        checks.push(match is_repeated[&key(topic)] {
-            true => refused(ResponseError::InvalidRequest, "the request names this topic more than once"),
-            false => check(topic).map(|checked| passed.push(checked)),
+        checks.push(if is_repeated[&key(topic)] {
+            refused(ResponseError::InvalidRequest, "the request names this topic more than once")
+        } else {
+            check(topic).map(|checked| passed.push(checked))
         });
     }
     let mut results = execute(passed).await.into_iter();

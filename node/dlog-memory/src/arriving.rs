@@ -39,7 +39,8 @@ impl Arriving {
 
     /// The capacity for `more` further bytes; `None` if the buffer has it.
     fn capacity_for(&self, more: usize) -> Option<usize> {
-        let (has, needs) = (self.bytes.len(), self.bytes.len() + more);
+        let has = self.bytes.len();
+        let needs = self.bytes.len() + more;
         let step = (has * GROWTH).clamp(FIRST_BYTES, has + STEP_BYTES_MAX);
         (needs > self.bytes.capacity()).then(|| step.max(needs).min(self.length))
     }

@@ -29,7 +29,8 @@ pub fn is_heavy(decoded_bytes: usize) -> bool {
 /// Its timers and the tasks that it spawns belong to the caller's runtime.
 pub async fn run_if<T: Send + 'static>(is_heavy: bool, work: impl Future<Output = T> + Send + 'static) -> T {
     let Some(threads) = is_heavy.then(|| THREADS.as_ref().ok()).flatten() else { return work.await };
-    let (home, mut work) = (Handle::current(), Box::pin(work));
+    let home = Handle::current();
+    let mut work = Box::pin(work);
     let mut task = JoinSet::new();
     let polled = std::future::poll_fn(move |context| {
         let _entered = home.enter();

@@ -73,7 +73,9 @@ impl Sender {
         while unsent > 0 {
             let mut part = self.next_part(unsent, memory).await?;
             let size = part.bytes.capacity().min(unsent);
-            while let Some(piece) = pieces.front_mut().filter(|_| part.bytes.len() < size) {
+            while let Some(piece) = pieces.front_mut()
+                && part.bytes.len() < size
+            {
                 let count = piece.len().min(size - part.bytes.len());
                 part.bytes.put((&mut *piece).take(count));
                 copied_of_first += count;

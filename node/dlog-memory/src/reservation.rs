@@ -113,7 +113,8 @@ impl Reservation {
             }
             state.enqueue(self.age, self.held, wanted)
         };
-        let (left, begun) = (self.pool.deadlines.memory.saturating_sub(self.waited), Instant::now());
+        let left = self.pool.deadlines.memory.saturating_sub(self.waited);
+        let begun = Instant::now();
         let waiting = Waiting(self);
         let granted = timeout(left, granted).await;
         waiting.0.waited += begun.elapsed();
@@ -133,7 +134,9 @@ impl Reservation {
     pub fn grow_if_spare(&mut self, bytes: usize) {
         let mut state = self.pool.lock();
         let bytes = bytes.min(state.spare(self.held));
-        if let Some(wanted) = Wanted::new(bytes, self.expected).filter(|_| bytes > self.held.bytes) {
+        if let Some(wanted) = Wanted::new(bytes, self.expected)
+            && bytes > self.held.bytes
+        {
             state.resize(&mut self.held, wanted);
         }
     }
@@ -201,7 +204,8 @@ impl Reservation {
     /// Completes once the holder has been idle for a while, and others lack the memory that it
     /// holds now. A request that may wait for a long time should then end.
     pub fn needed_by_others(&self) -> impl Future<Output = ()> + use<> {
-        let (pool, held) = (self.pool.clone(), self.held);
+        let pool = self.pool.clone();
+        let held = self.held;
         let grace = pool.deadlines.client_if_short.saturating_sub(self.behind_if_short);
         async move {
             if held.bytes == 0 {

@@ -155,7 +155,9 @@ pub fn accept(
     let sockets =
         |(number, sockets): (usize, Vec<TcpListener>)| sockets.into_iter().map(move |socket| (number, socket));
     for (number, socket) in listeners.into_iter().enumerate().flat_map(sockets) {
-        let (sender, limiter, tls) = (sender.clone(), Arc::clone(&limiter), tls.clone());
+        let sender = sender.clone();
+        let limiter = Arc::clone(&limiter);
+        let tls = tls.clone();
         tokio::spawn(async move {
             tokio::select! {
                 () = sender.closed() => {}
@@ -173,7 +175,8 @@ async fn run(
     accepted: &mpsc::Sender<io::Result<Connection>>,
 ) {
     let lobby = ConnectionLimiter::new(limiter.limits().of_refused(), Arc::default());
-    let (mut full, mut failing) = (false, false);
+    let mut full = false;
+    let mut failing = false;
     loop {
         let (stream, remote) = match socket.accept().await {
             Ok(accepted) => accepted,
@@ -209,7 +212,9 @@ async fn run(
         // A refused connection always stays pending, so that the next one can replace it.
         let pending = refused.is_none().then(|| Arc::clone(slot.pending()));
         let info = ConnectionInfo { remote: Some(remote), listener, refused, pending, ..ConnectionInfo::default() };
-        let (limiter, tls, accepted) = (Arc::clone(limiter), tls.cloned(), accepted.clone());
+        let limiter = Arc::clone(limiter);
+        let tls = tls.cloned();
+        let accepted = accepted.clone();
         tokio::spawn(async move {
             let leave = slot.leave().clone();
             tokio::select! {

@@ -45,9 +45,11 @@ impl ListenerLimits {
     pub fn refusal(&self, why: RejectReason, address: IpAddr) -> String {
         let whose = if why == RejectReason::AddressFull { format!(" from {address}") } else { String::new() };
         let slots = if why == RejectReason::AddressFull { self.per_address } else { self.connections };
-        let advice = match self.few_handles.filter(|_| why == RejectReason::Full) {
-            Some(limit) => format!("it is limited to {limit} file handles: raise the hard limit (`ulimit -Hn`)"),
-            None => "close some of them".to_string(),
+        let advice = match self.few_handles {
+            Some(limit) if why == RejectReason::Full => {
+                format!("it is limited to {limit} file handles: raise the hard limit (`ulimit -Hn`)")
+            }
+            _ => "close some of them".to_string(),
         };
         format!("the node has reached its limit of {slots} connections{whose}; {advice}, or use another node")
     }
@@ -139,7 +141,8 @@ impl ConnectionLimiter {
             self.stats.count_rejected(RejectReason::Evicted);
             leave.cancel();
         }
-        let (number, leave) = (inside.next, CancellationToken::new());
+        let number = inside.next;
+        let leave = CancellationToken::new();
         inside.next += 1;
         inside.open += 1;
         inside.pending.insert(number, (Instant::now(), address, leave.clone()));

@@ -137,9 +137,10 @@ impl Auth {
 
     /// Checks a permission of a user that isn't calling, but for whom the node acts.
     pub(crate) fn check_user(&self, user: &str, permission: Permission<'_>) -> Result<(), ErrorDetail> {
-        match permission.is_held_by(&self.rules.borrow().access, user) {
-            true => Ok(()),
-            false => Err(ErrorDetail::rejected(ErrorCode::PermissionDenied, Stage::Service, permission.refusal(user))),
+        if permission.is_held_by(&self.rules.borrow().access, user) {
+            Ok(())
+        } else {
+            Err(ErrorDetail::rejected(ErrorCode::PermissionDenied, Stage::Service, permission.refusal(user)))
         }
     }
 

@@ -88,8 +88,8 @@ impl Starting {
     pub fn new(config: NodeConfig, metrics: Metrics) -> anyhow::Result<Starting> {
         config.validate()?;
         crate::base::limits::warn_if_limited(config.memory);
-        let (lock, auth) =
-            (prepare(&config)?, Auth::new(config.certificates.clone(), config.oidc.clone(), config.user_rules.clone()));
+        let lock = prepare(&config)?;
+        let auth = Auth::new(config.certificates.clone(), config.oidc.clone(), config.user_rules.clone());
         auth.set_awaits_users(config.create_users.is_some());
         Ok(Starting {
             config,
@@ -122,7 +122,8 @@ impl Starting {
     pub async fn run(self, serve_peers: impl FnOnce(PeerApi)) -> anyhow::Result<Node> {
         let Starting { config, metrics, readiness, auth, clock, lock } = self;
         let disk = open_disk(&config)?;
-        let (formation, formed) = (Formation::begin(&config, &disk)?, Arc::new(OnceLock::new()));
+        let formation = Formation::begin(&config, &disk)?;
+        let formed = Arc::new(OnceLock::new());
         serve_peers(PeerApi::new(formation.bootstrap(), Arc::clone(&formed), Arc::clone(&auth)));
         let identity = formation.finish(&config, &disk, &readiness).await?;
         let seen = PeerTable::new(boots::load(&disk, "")?);
@@ -133,7 +134,8 @@ impl Starting {
         let book = Arc::new(address_book(&config, &identity, &catalogue.borrow()));
         let peers = Arc::new(PeerPool::new(identity.cluster, identity.node, Arc::clone(&book), Arc::clone(&auth)));
         exposure::begin(&config, &auth, &catalogue.borrow(), &identity);
-        let (known, (registered_sender, registered)) = (catalogue.clone(), watch::channel(false));
+        let known = catalogue.clone();
+        let (registered_sender, registered) = watch::channel(false);
         let context = Arc::new(NodeContext {
             group_zero: GroupZero::new(identity.node, Arc::clone(&replicas), Arc::clone(&peers), known, applied),
             memory: Arc::new(config.memory.pools(identity.shards)),
@@ -202,7 +204,8 @@ impl Node {
         if self.registered.clone().wait_for(|registered| *registered).await.is_err() {
             return false;
         }
-        let (config, mut catalogue) = (&self.context.config, self.context.catalogue.clone());
+        let config = &self.context.config;
+        let mut catalogue = self.context.catalogue.clone();
         if let Err(error) = config.single_node_rule(self.context.catalogue().nodes_ever()) {
             tracing::warn!("the node is not ready, and refuses all records: {}", error.message);
         }
@@ -239,7 +242,10 @@ impl Node {
         close_listeners.await;
         self.context.replicas.tier.remote().inspect(|remote| remote.stop());
         self.outboxes.close();
-        let (threads, cleaner, hello, context) = (self.threads, self.cleaner, self.hello, Arc::clone(&self.context));
+        let threads = self.threads;
+        let cleaner = self.cleaner;
+        let hello = self.hello;
+        let context = Arc::clone(&self.context);
         tokio::task::spawn_blocking(move || {
             cleaner.stop();
             context.tables.set(None);
@@ -283,7 +289,10 @@ async fn start_engine(
     clock: Clock,
     metrics: &Arc<Metrics>,
 ) -> anyhow::Result<Engine> {
-    let (config, identity, disk, metrics) = (config.clone(), identity.clone(), disk.clone(), Arc::clone(metrics));
+    let config = config.clone();
+    let identity = identity.clone();
+    let disk = disk.clone();
+    let metrics = Arc::clone(metrics);
     let start =
         move || engine::start(&config, &identity, &disk, clock, &metrics).map_err(|it| damage::explain(it, &config));
     let engine = tokio::task::spawn_blocking(start).await??;
@@ -360,17 +369,23 @@ fn meet_peers(
     outboxes: &Arc<Outboxes>,
 ) -> impl Fn(NodeId) + Send + Sync + 'static {
     let inboxes: Vec<Inbox> = context.shards.iter().map(|shard| shard.inbox.clone()).collect();
-    let (own, book, hello, outboxes) = (context.node_id(), Arc::clone(book), Arc::clone(hello), Arc::clone(outboxes));
-    let (names, grouped_log) = (context.replicas.names.clone(), Arc::clone(&context.grouped_log));
-    let (auth, presence, links) =
-        (Arc::clone(&context.auth), Arc::clone(&context.presence), Arc::clone(&context.links));
+    let own = context.node_id();
+    let book = Arc::clone(book);
+    let hello = Arc::clone(hello);
+    let outboxes = Arc::clone(outboxes);
+    let names = context.replicas.names.clone();
+    let grouped_log = Arc::clone(&context.grouped_log);
+    let auth = Arc::clone(&context.auth);
+    let presence = Arc::clone(&context.presence);
+    let links = Arc::clone(&context.links);
     let arrivals = Arrivals {
         replicas: Arc::clone(&context.replicas),
         clock: context.clock,
         agreement: Arc::clone(&context.clock_agreement),
         catalogue: context.catalogue.clone(),
     };
-    let (catalogue, runtime) = (context.catalogue.clone(), tokio::runtime::Handle::current());
+    let catalogue = context.catalogue.clone();
+    let runtime = tokio::runtime::Handle::current();
     let append_streams = handles::append_streams(context.config.file_handles, inboxes.len());
     move |node| {
         if node == own {
@@ -419,7 +434,8 @@ fn introduce(
 ) -> JoinHandle<()> {
     let introduction =
         Introduction { auth: Arc::clone(&context.auth), hello: Arc::clone(hello), book: Arc::clone(book) };
-    let (catalogue, mut addresses) = (context.catalogue(), joining::listed_addresses(&context.config));
+    let catalogue = context.catalogue();
+    let mut addresses = joining::listed_addresses(&context.config);
     let is_removed =
         |name: &str| catalogue.removed_nodes().any(|it| it.name == name) && catalogue.nodes().all(|it| it.name != name);
     addresses.retain(|address| match context.config.initial_cluster.iter().find(|(_, listed)| *listed == address) {
@@ -432,7 +448,8 @@ fn introduce(
 /// Notes the address that a peer advertises, and connects to the peer. A joining node needs this
 /// too, since its first messages come from nodes that aren't in its catalogue yet.
 fn greeter(book: &Arc<AddressBook>, meet: &Arc<impl Fn(NodeId) + Send + Sync + 'static>) -> Greeter {
-    let (book, meet) = (Arc::clone(book), Arc::clone(meet));
+    let book = Arc::clone(book);
+    let meet = Arc::clone(meet);
     Box::new(move |node, address| {
         if book.hint(node, address) {
             meet(node);

@@ -84,7 +84,8 @@ impl Shard {
         self.at = LogPoint { index, term: TERM, next_offset: base.plus(count.into()), crc: frame.crc };
         self.log.append(&[frame]).expect("there is space");
         let appended = Appended { base_offset: base, last_offset: base.plus(u64::from(count) - 1), duplicate: false };
-        let (index, end) = (self.at.index, self.at.next_offset);
+        let index = self.at.index;
+        let end = self.at.next_offset;
         self.change(|p| {
             (p.commit, p.high_watermark, p.read_bound, p.durable_bound, p.log_end) = (index, end, end, end, end);
             p.durable_bytes += proposal.batch.len() as u64;

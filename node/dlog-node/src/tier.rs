@@ -33,7 +33,8 @@ impl Tier {
     pub fn start(config: &NodeConfig, cluster: ClusterId, metrics: &Arc<Metrics>) -> anyhow::Result<Tier> {
         let Some(config) = &config.tier else { return Ok(Tier(None)) };
         let remote = Remote::start(config, cluster, Arc::clone(metrics))?;
-        let (cache, background) = (Cache::new(config.cache_bytes), Semaphore::new(BACKGROUND_READS));
+        let cache = Cache::new(config.cache_bytes);
+        let background = Semaphore::new(BACKGROUND_READS);
         Ok(Tier(Some(Arc::new(Parts { remote, cluster, cache, background }))))
     }
 

@@ -116,7 +116,9 @@ impl<'a, D: Disk> Writer<'a, D> {
 
     fn change(&mut self, log: LogId, replica: ReplicaId) -> Result<Option<NewState>, StorageError> {
         let LogPlan { change, remaining, .. } = &self.plan.logs[&log];
-        let (index, term, has) = (self.plan.catalogue.applied(), self.plan.term, self.last.get(&replica).copied());
+        let index = self.plan.catalogue.applied();
+        let term = self.plan.term;
+        let has = self.last.get(&replica).copied();
         let begin = |membership: &Membership| {
             let intent = if log == LogId::GROUP_ZERO { LogIndex::ZERO } else { index };
             let create = Create { intent, membership: membership.encode(), start: LogPoint::default() };
@@ -141,7 +143,8 @@ impl<'a, D: Disk> Writer<'a, D> {
             Change::Append { after, membership, markers, end } => {
                 let (changes, members) = forced::only_members(remaining.replicas(), membership.clone(), index);
                 let mut frames = self.frames(log, *after, (markers, *end), changes);
-                let (last, mut ops) = (LogIndex(after.index.0 + frames.len() as u64), begin(membership));
+                let last = LogIndex(after.index.0 + frames.len() as u64);
+                let mut ops = begin(membership);
                 frames.retain(|frame| Some(frame.index) > has);
                 for part in frames.chunks(FRAMES_PER_WRITE) {
                     ops.push(WriteOp::Append(part.to_vec()));
@@ -166,7 +169,9 @@ impl<'a, D: Disk> Writer<'a, D> {
         (markers, end): (&[Marker], Offset),
         changes: Vec<Bytes>,
     ) -> Vec<Frame> {
-        let (term, mut entries, mut next) = (self.plan.term, Vec::new(), after.next_offset);
+        let term = self.plan.term;
+        let mut entries = Vec::new();
+        let mut next = after.next_offset;
         let gap_end = Offset(end.0.saturating_sub(markers.len() as u64));
         let ending_at = |next: Offset, batch: Bytes| {
             (FrameKind::Records, next, batch::stamp(&batch, Offset(next.0 - 1), term, None))

@@ -115,7 +115,8 @@ impl Plan {
     pub fn of(reports: &[Report]) -> Result<Plan, Refusal> {
         let reports = Vec::from_iter(BTreeMap::from_iter(reports.iter().map(|it| (it.node, it))).into_values());
         refusal::check_reports(&reports)?;
-        let (choices, all) = (&reports[0].choices, Vec::from_iter(reports.iter().flat_map(|it| &it.replicas)));
+        let choices = &reports[0].choices;
+        let all = Vec::from_iter(reports.iter().flat_map(|it| &it.replicas));
         let metadata = Candidates(all.iter().copied().filter(|it| it.log == Some(LogId::GROUP_ZERO.0)).collect());
         let before = metadata.best().and_then(|it| Catalogue::load(LogIndex(it.last), &it.state.as_ref()?.0).ok());
         let before = before.filter(|catalogue| catalogue.cluster().is_some()).ok_or(Refusal::NoCatalogue)?;
@@ -155,7 +156,8 @@ impl Plan {
         // A CRC over a file that ends with its own CRC is the same for all files of one length.
         let id =
             reports.iter().map(|it| it.encode()).fold(0, |crc, it| crc32c::crc32c_append(crc, &it[..it.len() - 4]));
-        let boots = reports.iter().filter(|_| choices.is_rolled_back).map(|it| (NodeId(it.node), it.boot)).collect();
+        let rolled_back = if choices.is_rolled_back { &reports[..] } else { &[] };
+        let boots = rolled_back.iter().map(|it| (NodeId(it.node), it.boot)).collect();
         Ok(Plan { id, is_needed, lost, catalogue, logs, transactions, term, at_ms, boots })
     }
 }

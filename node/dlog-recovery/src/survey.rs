@@ -61,7 +61,8 @@ pub fn survey<D: Disk>(
             report.is_damaged = true;
             continue;
         }
-        let (overlay, shard) = (Overlay::new(disk), ShardIdentity { cluster: identity.cluster, shard });
+        let overlay = Overlay::new(disk);
+        let shard = ShardIdentity { cluster: identity.cluster, shard };
         let (store, replicas) = open_store(&overlay, shard, options)?;
         report.groups.insert(shard.shard.0, store.last_group().0);
         for restored in replicas {
@@ -72,16 +73,18 @@ pub fn survey<D: Disk>(
         report.replicas.extend(of_aside(&overlay, shard, options)?);
     }
     // In an intact directory, these belong to replicas that were deleted.
-    for (replica, StoredState { found, entries }) in states.into_iter().filter(|_| report.is_damaged) {
-        report.replicas.push(ReplicaReport {
-            replica: replica.0,
-            log: (replica == group_zero_replica(identity.node)).then_some(LogId::GROUP_ZERO.0),
-            damage: Some("its log is lost".to_owned()),
-            commit: found.applied.0,
-            last: found.applied.0,
-            state: Some(entries),
-            ..ReplicaReport::default()
-        });
+    if report.is_damaged {
+        for (replica, StoredState { found, entries }) in states.into_iter() {
+            report.replicas.push(ReplicaReport {
+                replica: replica.0,
+                log: (replica == group_zero_replica(identity.node)).then_some(LogId::GROUP_ZERO.0),
+                damage: Some("its log is lost".to_owned()),
+                commit: found.applied.0,
+                last: found.applied.0,
+                state: Some(entries),
+                ..ReplicaReport::default()
+            });
+        }
     }
     Ok(report)
 }
@@ -132,7 +135,8 @@ fn read<D: Disk>(
     state: StoredState,
     found: &mut ReplicaReport,
 ) -> Result<(), String> {
-    let (log, commit) = (restored.state.log, found.commit.max(state.found.applied.0));
+    let log = restored.state.log;
+    let commit = found.commit.max(state.found.applied.0);
     restored.state.commit = restored.last.index;
     let mut loader =
         ReplicaLoader::with_state(restored, state.found.clone(), &ReplicaOptions::default()).map_err(text)?;
@@ -170,7 +174,8 @@ fn read<D: Disk>(
 /// Applies the commands that a state lacks, as far as they can be read. Fails if the log has any damage,
 /// since a new replica could never get it.
 fn advance_state<D: Disk>(reader: &LogReader<D>, state: StoredState, found: &mut ReplicaReport) -> Result<(), String> {
-    let (applied, mut entries) = (state.found.applied, state.entries);
+    let applied = state.found.applied;
+    let mut entries = state.entries;
     let lacking = Vec::from_iter(frames(reader, applied.next(), LogIndex(found.last).next()));
     if reader.identity().log == LogId::GROUP_ZERO {
         let mut catalogue = Catalogue::load(applied, &entries.0).map_err(text)?;

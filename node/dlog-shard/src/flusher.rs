@@ -82,7 +82,8 @@ pub struct Flusher<D: Disk> {
 impl<D: Disk> Flusher<D> {
     /// A flusher for the segments of an open store.
     pub fn new(segments: SegmentSide<D>, backlog: Arc<Backlog>, now: MonotonicTime, wall: TimestampMs) -> Flusher<D> {
-        let (segment_bytes, wall) = (BTreeMap::new(), WallWatch::new(now, wall));
+        let segment_bytes = BTreeMap::new();
+        let wall = WallWatch::new(now, wall);
         Flusher {
             segments,
             backlog,
@@ -137,18 +138,20 @@ impl<D: Disk> Flusher<D> {
 
     /// Makes the next sync if its time has come. Returns the pause before the next turn.
     fn sync(&mut self, now: MonotonicTime, port: &mut impl FlusherPort<D>) -> Result<Duration, StorageError> {
-        let (before, is_checkpointing) = (self.segments.synced_bytes(), self.segments.is_checkpointing());
+        let before = self.segments.synced_bytes();
+        let is_checkpointing = self.segments.is_checkpointing();
         self.pace.observe(now, before + self.segments.unsynced_bytes());
         // A checkpoint syncs every log anyway, so only a much busier one goes first.
         let ready = self.segments.ready_for_sync(self.pace.part_bytes() * if is_checkpointing { 2 } else { 1 });
         let log_pause = if ready.is_some() { self.pace.pause(now) } else { Duration::MAX };
-        let (is_owed, is_unpaced) = (self.segments.owes_sync(), self.backlog.is_unpaced());
+        let is_owed = self.segments.owes_sync();
+        let is_unpaced = self.backlog.is_unpaced();
         let syncs = is_owed || log_pause.is_zero() || (is_unpaced && ready.is_some());
         if syncs {
             port.send(FlusherOutput::Begins(Work::SegmentSync));
-            match ready.filter(|_| !is_owed) {
-                Some(replica) => self.segments.sync_log(replica)?,
-                None => self.segments.sync_ahead()?,
+            match ready {
+                Some(replica) if !is_owed => self.segments.sync_log(replica)?,
+                _ => self.segments.sync_ahead()?,
             }
         }
         let step_pause = if is_checkpointing { self.pace.step_pause(now) } else { Duration::MAX };

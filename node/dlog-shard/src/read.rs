@@ -64,7 +64,10 @@ fn with_aborts<D: Disk>(
     segments: &LogReader<D>,
     index: Option<&AbortIndex>,
 ) -> Result<BatchRead, StorageError> {
-    let Some(index) = index.filter(|_| has_transactions(&read)) else { return Ok(read) };
+    let Some(index) = index else { return Ok(read) };
+    if !has_transactions(&read) {
+        return Ok(read);
+    }
     let aborts = segments.aborts_of(index, &(from..read.next))?;
     Ok(aborts.map_or_else(|| BatchRead::none(from), |aborts| BatchRead { aborts, ..read }))
 }
@@ -100,7 +103,8 @@ pub fn from_object(
     bytes_max: usize,
     aborts: &[Abort],
 ) -> BatchRead {
-    let (mut read, mut bytes) = (BatchRead::none(range.start), 0);
+    let mut read = BatchRead::none(range.start);
+    let mut bytes = 0;
     for (batch, next) in batches.skip_while(|(_, next)| *next <= range.start) {
         if next > range.end || (bytes > 0 && bytes + batch.len() > bytes_max) {
             break;
@@ -125,7 +129,8 @@ pub fn trim(mut read: BatchRead, until: Option<Offset>) -> BatchRead {
 
 /// Removes markers, and the batches of the read's aborts. The read still ends at the same offset.
 pub fn drop_hidden(read: &mut BatchRead) {
-    let (mut aborts, mut latest) = (read.aborts.iter().peekable(), BTreeMap::new());
+    let mut aborts = read.aborts.iter().peekable();
+    let mut latest = BTreeMap::new();
     read.batches.retain(|batch| {
         let Ok(header) = BatchHeader::decode(batch) else { return true };
         // A producer's transactions don't overlap, so only its latest one can have this batch.

@@ -387,7 +387,8 @@ impl<C> Replicator<C> {
                 Output::Intact => {
                     let Some(whole) = self.host.take_intact(replica) else { continue };
                     self.loading.insert(replica, Loading { intent: whole.intent, deleted: None });
-                    let (restored, seed) = (Box::new(whole.restored), self.host.draw_seed());
+                    let restored = Box::new(whole.restored);
+                    let seed = self.host.draw_seed();
                     send(ReplicatorOutput::Load { restored, seed });
                 }
                 output => {

@@ -102,7 +102,8 @@ fn load_alone<D: Disk>(
     let mut stays_alone = true;
     replay(Some(reader), &mut loader, options.read_bytes, |_, loader| stays_alone &= is_alone(loader.membership()))
         .ok()?;
-    loader.finish(options.replica.clone(), seed).ok().filter(|_| stays_alone)
+    let replica = loader.finish(options.replica.clone(), seed).ok()?;
+    stays_alone.then_some(replica)
 }
 
 /// Gives a loader the frames that it needs, and shows each to `replayed` afterwards.
@@ -115,7 +116,8 @@ pub fn replay<D: Disk>(
     read_bytes: usize,
     mut replayed: impl FnMut(&Frame, &ReplicaLoader),
 ) -> Result<(), RestoreError> {
-    let (wanted, mut faults) = (loader.wanted(), Vec::<Fault>::new());
+    let wanted = loader.wanted();
+    let mut faults = Vec::<Fault>::new();
     let mut next = wanted.start;
     while next < wanted.end {
         let reader = reader.ok_or(RestoreError::Missing(next))?;

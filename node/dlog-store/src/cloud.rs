@@ -63,7 +63,8 @@ impl Cloud {
     }
 
     pub async fn create(&self, key: &str, bytes: Bytes) -> Result<bool, StoreError> {
-        let (path, size) = (self.path(key), bytes.len() as u64);
+        let path = self.path(key);
+        let size = bytes.len() as u64;
         match within(size, self.client.put_opts(&path, bytes.into(), PutMode::Create.into())).await? {
             Ok(_) => Ok(true),
             Err(object_store::Error::AlreadyExists { .. }) => Ok(false),

@@ -80,7 +80,8 @@ impl Folder {
         bytes: u64,
         work: impl FnOnce(&Path, &Path) -> io::Result<T> + Send + 'static,
     ) -> Result<T, StoreError> {
-        let (root, key) = (self.root.clone(), PathBuf::from(key));
+        let root = self.root.clone();
+        let key = PathBuf::from(key);
         let thread = tokio::task::spawn_blocking(move || work(&root, &key).map_err(|error| explain(&root, &error)));
         within(bytes, thread).await?.map_err(|error| StoreError::Failed(error.to_string()))?
     }

@@ -126,16 +126,18 @@ fn checked_endpoint(endpoint: &str) -> Result<String, String> {
     let endpoint = endpoint.trim_end_matches('/');
     let rest = endpoint.strip_prefix("https://").or_else(|| endpoint.strip_prefix("http://"));
     let mut parts = rest.unwrap_or_default().split('/');
-    match parts.next().is_some_and(is_host_and_port) && parts.all(is_name) {
-        true => Ok(endpoint.to_owned()),
-        false => Err("the store's endpoint must be https://HOST[:PORT][/PATH], or the same with http://".to_owned()),
+    if parts.next().is_some_and(is_host_and_port) && parts.all(is_name) {
+        Ok(endpoint.to_owned())
+    } else {
+        Err("the store's endpoint must be https://HOST[:PORT][/PATH], or the same with http://".to_owned())
     }
 }
 
 fn refuse_secrets(what: &str, url: &str) -> Result<(), String> {
-    match url.contains(['@', '?']) {
-        true => Err(format!("{what} must have no user, password or query: put keys into the cloud's variables")),
-        false => Ok(()),
+    if url.contains(['@', '?']) {
+        Err(format!("{what} must have no user, password or query: put keys into the cloud's variables"))
+    } else {
+        Ok(())
     }
 }
 
@@ -154,9 +156,10 @@ fn is_host_and_port(text: &str) -> bool {
     // In a URL, a host that ends with a number is an address, and `xn--` begins an international name.
     let name = host.trim_end_matches('.').to_ascii_lowercase();
     let last = name.rsplit('.').next().unwrap_or_default();
-    match last.starts_with("0x") || last.chars().all(|c| c.is_ascii_digit()) {
-        true => host.parse::<Ipv4Addr>().is_ok(),
-        false => is_name(host) && !name.contains("xn--"),
+    if last.starts_with("0x") || last.chars().all(|c| c.is_ascii_digit()) {
+        host.parse::<Ipv4Addr>().is_ok()
+    } else {
+        is_name(host) && !name.contains("xn--")
     }
 }
 

@@ -39,7 +39,8 @@ impl Chain {
         left.sort_by_cached_key(|Object { name, .. }| {
             (name.last, Reverse((reach.from(name.before, log_start), name.before)))
         });
-        let (mut chain, mut at) = (Chain::default(), end);
+        let mut chain = Chain::default();
+        let mut at = end;
         while at.next_offset > log_start {
             let next = std::iter::from_fn(|| left.pop()).find(|object| object.name.last.leads_to(at));
             let from = next.map(|object| object.name.last);

@@ -78,7 +78,9 @@ impl Block {
     /// # Errors
     /// If a checksum is wrong, or the frames aren't those between the block's two points.
     pub fn frames(&self, log: LogId, bytes: &Bytes) -> Result<Vec<Frame>, ObjectError> {
-        let (mut frames, mut at, mut rest) = (Vec::new(), self.before, bytes.clone());
+        let mut frames = Vec::new();
+        let mut at = self.before;
+        let mut rest = bytes.clone();
         while !rest.is_empty() {
             let frame = Frame::decode(log, &rest).map_err(wrong)?;
             ensure(frame.index == at.index.next() && Point::before(&frame) == at, "a frame is out of its place")?;
@@ -131,11 +133,13 @@ impl Summary {
         let body = bytes.get(Summary::PREFIX_BYTES as usize..end as usize).ok_or(wrong("it is too short"))?;
         ensure(crc32c::crc32c(body) == u32_at(bytes, 16), "its summary doesn't match its checksum")?;
         let proto = SummaryProto::decode(body).map_err(wrong)?;
-        let (mut position, mut before) = (end, PointProto::checked(proto.before).map_err(wrong)?);
+        let mut position = end;
+        let mut before = PointProto::checked(proto.before).map_err(wrong)?;
         ensure(before == object.name.before, "it doesn't begin where its name says")?;
         let mut blocks = Vec::new();
         for block in proto.blocks {
-            let (last, next) = (PointProto::checked(block.last).map_err(wrong)?, position + u64::from(block.bytes));
+            let last = PointProto::checked(block.last).map_err(wrong)?;
+            let next = position + u64::from(block.bytes);
             ensure(before != last && before.leads_to(last), "its blocks are not in order")?;
             blocks.push(Block { bytes: position..next, before, last, greatest_time: TimestampMs(block.greatest_time) });
             (position, before) = (next, last);
@@ -164,7 +168,8 @@ impl Summary {
 /// # Errors
 /// As [`Summary::decode`] and [`Block::frames`].
 pub fn read_whole(bytes: &Bytes, object: &Object) -> Result<(Summary, Vec<Frame>), ObjectError> {
-    let (summary, mut frames) = (Summary::decode(bytes, &Object { bytes: bytes.len() as u64, ..*object })?, Vec::new());
+    let summary = Summary::decode(bytes, &Object { bytes: bytes.len() as u64, ..*object })?;
+    let mut frames = Vec::new();
     for block in &summary.blocks {
         let place = block.bytes.start as usize..block.bytes.end as usize;
         frames.extend(block.frames(summary.origin.log, &bytes.slice(place))?);
@@ -179,7 +184,8 @@ pub fn encode(
     aborts: Vec<Abort>,
     (arrival, nonce): (TimestampMs, u64),
 ) -> (ObjectName, Bytes) {
-    let (before, last) = (Point::before(&frames[0]), Point::after(&frames[frames.len() - 1]));
+    let before = Point::before(&frames[0]);
+    let last = Point::after(&frames[frames.len() - 1]);
     let blocks = blocks_of(frames);
     let greatest_time = TimestampMs(blocks.iter().map(|block| block.greatest_time).fold(0, Ord::max));
     let summary = SummaryProto {

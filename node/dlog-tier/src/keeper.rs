@@ -133,7 +133,8 @@ impl Keeper {
             return Round::default();
         }
         // The state first: the segments then include all frames up to its tiered end.
-        let (state, mut segments) = (log.tier(), log.local_segments());
+        let state = log.tier();
+        let mut segments = log.local_segments();
         segments.iter_mut().for_each(|local| local.facts = leader.ages.dated(local.facts, leader.now, leader.wall));
         let mut work = Work { keeper: self, store, log, settings, leader, state, segments, round: Round::default() };
         work.keeper.checked.forget_old(leader.now);

@@ -28,12 +28,15 @@ impl ObjectName {
         let mut fields = text.strip_suffix(".dlog")?.split('-');
         let mut number = |radix| u64::from_str_radix(fields.next()?, radix).ok();
         let mut point = || {
-            let (next_offset, index) = (number(10)?, number(10)?);
+            let next_offset = number(10)?;
+            let index = number(10)?;
             Point::checked(index, next_offset, number(16)?.try_into().ok()?)
         };
-        let (last, before) = (point()?, point()?);
+        let last = point()?;
+        let before = point()?;
         let mut time = || Some(TimestampMs(number(10)?.try_into().ok()?));
-        let (greatest_time, arrival) = (time()?, time()?);
+        let greatest_time = time()?;
+        let arrival = time()?;
         let name = ObjectName { last, before, greatest_time, arrival, nonce: number(16)? };
         (before != last && before.leads_to(last) && name.to_string() == text).then_some(name)
     }

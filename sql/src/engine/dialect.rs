@@ -91,7 +91,8 @@ impl ExprPlanner for Dialect {
         _: Option<&TableReference>,
         inner: &[String],
     ) -> Result<PlannerResult<Vec<Expr>>> {
-        let Some(member) = inner.first().filter(|_| field.data_type().is_string()) else {
+        let member = if field.data_type().is_string() { inner.first() } else { None };
+        let Some(member) = member else {
             return Ok(PlannerResult::Original(Vec::new()));
         };
         // DataFusion ignores an error here, so this fails when the plan is optimised or run.

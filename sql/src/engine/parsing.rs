@@ -39,10 +39,10 @@ pub fn parse(sql: &str) -> Result<Statement> {
         DataFusionError::SQL(cause, _) if **cause == ParserError::RecursionLimitExceeded => too_deep(),
         _ => error.into(),
     })?;
-    statements
-        .pop_front()
-        .filter(|_| statements.is_empty())
-        .ok_or_else(|| Kind::Syntax.error("give exactly one statement"))
+    match statements.pop_front() {
+        Some(only) if statements.is_empty() => Ok(only),
+        _ => Err(Kind::Syntax.error("give exactly one statement")),
+    }
 }
 
 pub fn writes() -> Error {

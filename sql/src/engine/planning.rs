@@ -47,7 +47,8 @@ struct Plan {
 
 impl Planner {
     pub fn new(session: Session, query: Query, warnings: Warnings) -> Result<Planner> {
-        let (resources, settings) = (&session.engine.resources, &session.settings);
+        let resources = &session.engine.resources;
+        let settings = &session.settings;
         // A scan uses all threads by itself, and rows keep their order where they can.
         let config = resources.config().with_round_robin_repartition(false);
         let mut config = config.with_default_catalog_and_schema(CATALOG, settings.schema().unwrap_or(PUBLIC));
@@ -205,8 +206,10 @@ impl Planner {
         let as_written = as_written.filter(|schema| schema.fields().len() == planned.fields().len());
         let fields = planned.fields().iter().enumerate().map(|(place, field)| {
             let written = as_written.as_ref().map(|schema| schema.field(place));
-            let name =
-                written.filter(|_| !self.session.has_postgres_names).map_or(names::shown(field.name()), |it| it.name());
+            let name = match written {
+                Some(written) if !self.session.has_postgres_names => written.name(),
+                _ => names::shown(field.name()),
+            };
             let is_whole = matches!(field.data_type(), DataType::Decimal128(_, 0));
             let integer = written.map(Field::data_type).filter(|kind| is_whole && kind.is_signed_integer());
             Field::new(name, integer.unwrap_or(field.data_type()).clone(), true)

@@ -14,7 +14,9 @@ pub fn split(text: &str) -> Script<'_> {
     let mut tokens = Vec::new();
     let is_broken = Tokenizer::new(&GenericDialect, text).tokenize_with_location_into_buf(&mut tokens).is_err();
     let mut places = places(text);
-    let (mut statements, mut start, mut is_open) = (Vec::new(), 0, false);
+    let mut statements = Vec::new();
+    let mut start = 0;
+    let mut is_open = false;
     for token in tokens {
         match token.token {
             Token::Whitespace(_) => {}

@@ -69,7 +69,8 @@ impl Snapshot {
     async fn parts(&self, conditions: &[Expr]) -> Result<Vec<Part>> {
         let [partitions, offsets, times] =
             [Column::Partition, Column::Offset, Column::Timestamp].map(|column| bounds::of(column.name(), conditions));
-        let (first, limit) = ((*offsets.start()).max(0) as u64, offsets.end().saturating_add(1).max(0) as u64);
+        let first = (*offsets.start()).max(0) as u64;
+        let limit = offsets.end().saturating_add(1).max(0) as u64;
         let part = |marks: &PartitionOffsets| Part {
             partition: marks.partition,
             offsets: marks.log_start.max(first)..marks.high_watermark.min(limit),
@@ -153,8 +154,10 @@ impl TableProvider for Table {
         let count = if self.is_latest { 1 } else { parts.len().clamp(1, threads) };
         let scan = |number: usize| {
             let parts = parts.iter().skip(number).step_by(count).cloned().collect();
-            let (readers, threads) = (READERS.div_ceil(count), threads.div_ceil(count));
-            let (topic, converter) = (snapshot.topic.clone(), Arc::clone(&converter));
+            let readers = READERS.div_ceil(count);
+            let threads = threads.div_ceil(count);
+            let topic = snapshot.topic.clone();
+            let converter = Arc::clone(&converter);
             Arc::new(Scan { topic, converter, parts, is_latest: self.is_latest, readers, threads }) as _
         };
         let scans = (0..count).map(scan).collect();

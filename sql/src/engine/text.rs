@@ -114,7 +114,8 @@ pub fn items(array: &str) -> Option<Vec<Option<String>>> {
     let mut chars = inside.chars().chain((!inside.is_empty()).then_some(','));
     let mut items = Vec::new();
     let mut item = String::new();
-    let (mut is_open, mut was_quoted) = (false, false);
+    let mut is_open = false;
+    let mut was_quoted = false;
     while let Some(c) = chars.next() {
         match c {
             '\\' => item.push(chars.next()?),

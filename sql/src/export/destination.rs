@@ -29,9 +29,10 @@ fn parse_name(name: &str) -> Option<(u32, u64)> {
 impl Destination {
     /// Checks the flags, without a request.
     pub fn new(args: &ExportArgs) -> anyhow::Result<Destination> {
-        let url = match args.dest.contains("://") {
-            true => args.dest.clone(),
-            false => format!("file://{}", std::path::absolute(&args.dest).context("DEST is invalid")?.display()),
+        let url = if args.dest.contains("://") {
+            args.dest.clone()
+        } else {
+            format!("file://{}", std::path::absolute(&args.dest).context("DEST is invalid")?.display())
         };
         let credentials = args.credentials.parse().map_err(|why| ExitError::usage(format!("--credentials: {why}")))?;
         let location = Location::new(&url, args.endpoint.as_deref(), credentials);

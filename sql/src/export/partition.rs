@@ -70,13 +70,16 @@ impl Exporter {
     }
 
     pub async fn follow(mut self) -> anyhow::Result<Infallible> {
-        let (interval, mut due, mut retry) = (self.export.args.interval, Instant::now(), Retry::new());
+        let interval = self.export.args.interval;
+        let mut due = Instant::now();
+        let mut retry = Retry::new();
         let pause = LOOK_EVERY * self.export.topic.partitions.div_ceil(100);
         loop {
             let now = Instant::now();
-            let result = match now >= due {
-                true => self.export_all().await.map(|()| due = now + interval),
-                false => self.export_full_files().await,
+            let result = if now >= due {
+                self.export_all().await.map(|()| due = now + interval)
+            } else {
+                self.export_full_files().await
             };
             retry.after(result.with_context(|| format!("can't export {}", self.name()))).await?;
             tokio::time::sleep_until(due.min(now + pause)).await;
@@ -118,7 +121,8 @@ impl Exporter {
     async fn count_waiting(&mut self, end: u64) -> anyhow::Result<u64> {
         let from = self.counted_to.max(self.position);
         if from < end {
-            let (_turn, mut budget) = (self.export.files.acquire().await, u64::MAX);
+            let _turn = self.export.files.acquire().await;
+            let mut budget = u64::MAX;
             let mut reader = self.export.topic.read(self.partition, from..end, self.on_gap()).await?;
             if let Some(last) = reader.next_chunk(&mut budget).await?.and_then(|mut chunk| chunk.pop()) {
                 self.waiting += (u64::MAX - budget).saturating_mul(end - from) / (last.offset.0 + 1 - from);
@@ -145,7 +149,9 @@ impl Exporter {
             self.catch_up().await?;
         }
         if self.position < lost_below {
-            let (name, first, last) = (self.name(), self.position, lost_below - 1);
+            let name = self.name();
+            let first = self.position;
+            let last = lost_below - 1;
             let text = format!("offsets {first} to {last} of {name} were deleted before they were exported");
             if self.on_gap() == OnGap::Fail {
                 bail!(ExitError {
@@ -176,7 +182,8 @@ impl Exporter {
 
     /// Passes the files that have appeared meanwhile. Returns whether there are any.
     async fn catch_up(&mut self) -> anyhow::Result<bool> {
-        let (destination, name) = (&self.export.destination, file_name(self.partition, self.next));
+        let destination = &self.export.destination;
+        let name = file_name(self.partition, self.next);
         let files = destination.last_files(name.trim_end_matches(".parquet")).await?;
         let Some(last) = files.get(&self.partition) else { return Ok(false) };
         self.pass_file(destination.next_offset(last).await?);
@@ -189,7 +196,8 @@ impl Exporter {
         let _turn = export.files.acquire().await;
         let mut reader = export.topic.read(self.partition, self.position..end, self.on_gap()).await?;
         let mut file = writer(export.converter.schema.clone())?;
-        let (mut budget, mut records) = (export.args.file_size, 0);
+        let mut budget = export.args.file_size;
+        let mut records = 0;
         while let Some(chunk) = reader.next_chunk(&mut budget).await? {
             let decoded = export.converter.decode(&export.topic, &chunk).await?;
             let good = &chunk[..decoded.failure.as_ref().map_or(chunk.len(), |(index, _)| *index)];
@@ -229,7 +237,8 @@ impl Exporter {
 
     /// Returns `false` if the name is taken, and this exporter has passed that file instead.
     async fn create(&mut self, bytes: &bytes::Bytes) -> anyhow::Result<bool> {
-        let (name, mut created) = (file_name(self.partition, self.next), Ok(false));
+        let name = file_name(self.partition, self.next);
+        let mut created = Ok(false);
         for _ in 0..CREATE_TRIES {
             created = self.export.destination.store.create(&name, bytes.clone()).await;
             match created {

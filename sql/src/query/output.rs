@@ -45,7 +45,8 @@ impl Output {
     /// Returns the bytes that are ready.
     pub fn encode(&mut self, batch: &RecordBatch) -> anyhow::Result<Vec<u8>> {
         let columns = batch.columns().iter().map(Cells::new).collect::<Result<Vec<_>, _>>()?;
-        let (rows, mut out) = (0..batch.num_rows(), Vec::new());
+        let rows = 0..batch.num_rows();
+        let mut out = Vec::new();
         match self {
             Output::Table(pages) => {
                 for row in rows {

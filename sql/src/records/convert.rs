@@ -117,10 +117,13 @@ impl Converter {
     pub fn convert(&self, records: &[ConsumedRecord], decoded: &Decoded) -> Result<RecordBatch> {
         let each = || records.iter().map(|found| &found.record);
         let needs_text = !self.fields.is_empty() || self.columns.contains(&Column::ValueText);
-        let values = Vec::from_iter(each().filter(|_| needs_text).enumerate().map(|(index, record)| {
-            let stored = || record.value.as_deref().map(json::value);
-            decoded.value(index).map(|json| Cow::Borrowed(json.text.as_str())).or_else(stored)
-        }));
+        let mut values = Vec::new();
+        if needs_text {
+            values.extend(each().enumerate().map(|(index, record)| {
+                let stored = || record.value.as_deref().map(json::value);
+                decoded.value(index).map(|json| Cow::Borrowed(json.text.as_str())).or_else(stored)
+            }));
+        }
         let garbled = values.iter().filter(|value| matches!(value, Some(Cow::Owned(_)))).count();
         self.count(&self.garbled, garbled as u64, "bytes that are no UTF-8, which are U+FFFD in text");
         let mut needs_value = vec![true; records.len()];
@@ -140,7 +143,8 @@ impl Converter {
                 Column::KeyBytes => Arc::new(BinaryArray::from_iter(each().map(|r| r.key.as_deref()))),
                 Column::ValueText => Arc::new(StringArray::from_iter(values.iter().map(Option::as_deref))),
                 Column::ValueBytes => {
-                    let values = each().zip(&needs_value).map(|(r, needed)| r.value.as_deref().filter(|_| *needed));
+                    let values =
+                        each().zip(&needs_value).map(|(r, needed)| if *needed { r.value.as_deref() } else { None });
                     Arc::new(BinaryArray::from_iter(values))
                 }
                 Column::Headers => Arc::new(StringArray::from_iter_values(each().map(headers_json))),
@@ -193,7 +197,8 @@ impl Converter {
             wants_other: self.doubts.of_others,
             other: None,
         };
-        let (mut other_values, mut misfits) = (0, 0);
+        let mut other_values = 0;
+        let mut misfits = 0;
         // One warning for each field is enough.
         let mut watches = Vec::from_iter(self.fields.iter().map(|field| self.watch(field)));
         for (index, (record, value)) in records.iter().zip(values).enumerate() {
@@ -213,7 +218,9 @@ impl Converter {
                 }
             }
             misfits += u64::from(!fits);
-            if let Some((name, json)) = finder.other.filter(|_| members.is_some()) {
+            if let Some((name, json)) = finder.other
+                && members.is_some()
+            {
                 self.left_out(record, &json::text(name), json);
                 finder.wants_other = false;
             }

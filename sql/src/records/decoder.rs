@@ -34,7 +34,8 @@ pub struct Decoding {
 impl Decoding {
     /// `None` if nothing is to be decoded.
     pub fn of(args: &DecodeArgs, timeout: Duration) -> anyhow::Result<Option<Decoding>> {
-        let (parts, policy) = (args.parts(), args.on_undecodable);
+        let parts = args.parts();
+        let policy = args.on_undecodable;
         let config = (!parts.is_empty()).then(|| args.registry.read(timeout)).transpose()?;
         let forms = Forms { is_typed: args.typed, has_exact_floats: true };
         Ok(config.map(Registry::new).map(|registry| Decoding {
@@ -142,7 +143,8 @@ impl Decoder {
             && codec.resolved.get().is_none()
             && part == Part::Value
         {
-            let (topic, codec) = (topic.to_owned(), Arc::clone(codec));
+            let topic = topic.to_owned();
+            let codec = Arc::clone(codec);
             let resolve = move |schemas: Arc<Schemas>| async move {
                 schemas.resolve((&topic, part), &codec, forms).await.map(drop)
             };
@@ -181,7 +183,9 @@ impl Decoder {
                 if part == Part::Key { &mut decoded.keys } else { &mut decoded.values }.push(json);
             }
             if bytes > CHUNK_JSON_BYTES_MAX {
-                let (partition, offset, most) = (found.partition, found.offset, CHUNK_JSON_BYTES_MAX >> 20);
+                let partition = found.partition;
+                let offset = found.offset;
+                let most = CHUNK_JSON_BYTES_MAX >> 20;
                 let place = format!("up to offset {offset} in partition {partition} of {topic}");
                 return Err(Kind::Memory.error(format!("the records {place} stand for over {most} MiB of JSON")));
             }

@@ -58,9 +58,10 @@ pub fn members<'a>(value: &'a str, mut visit: impl FnMut(&'a str, &'a str)) -> b
 
 /// A string's content, or else the JSON. Half a surrogate pair becomes U+FFFD.
 pub fn text(json: &str) -> Cow<'_, str> {
-    match json.starts_with('"') {
-        true => json_text::unquote(json).unwrap_or_else(|| without_halves(json).into()),
-        false => json.into(),
+    if json.starts_with('"') {
+        json_text::unquote(json).unwrap_or_else(|| without_halves(json).into())
+    } else {
+        json.into()
     }
 }
 

@@ -58,7 +58,10 @@ impl Exact {
 
     /// Its units in a `decimal(precision, scale)`, if that holds it.
     pub fn in_decimal(self, precision: u8, scale: u8) -> Option<i128> {
-        let units = self.rounded(scale.into()).filter(|_| scale >= self.scale)?;
+        let units = self.rounded(scale.into())?;
+        if scale < self.scale {
+            return None;
+        }
         (units.unsigned_abs() < 10_u128.pow(precision.into())).then_some(units)
     }
 }

@@ -54,7 +54,8 @@ impl Sample {
     pub async fn take(topic: &Topic, all: &[PartitionOffsets]) -> Result<Sample> {
         let filled = all.iter().filter(|marks| marks.log_start < marks.high_watermark);
         let partitions = Vec::from_iter(filled.map(|marks| marks.partition).take(PARTITIONS_MAX));
-        let (count, mut inference) = (partitions.len() as u64, Inference::default());
+        let count = partitions.len() as u64;
+        let mut inference = Inference::default();
         let mut records = Vec::new();
         if let Some(each) = RECORDS_MAX.checked_div(count) {
             let all = topic.offsets(&partitions, OffsetsQuery { at: None, last_records: Some(each) }).await?;
@@ -247,7 +248,7 @@ impl Inference {
     fn finish(self) -> Sample {
         let Inference { fields, has_other_values, foreign_format, undecodable, left_out, scalars, caveats, .. } = self;
         // Without fields, a statement fails before it scans anything.
-        let undecodable = undecodable.filter(|_| fields.is_empty()).map(|why| format!("undecodable: {why}"));
+        let undecodable = if fields.is_empty() { undecodable.map(|why| format!("undecodable: {why}")) } else { None };
         let foreign_format = foreign_format.or(undecodable);
         let is_doubtful =
             |seen: &Seen| seen.declared.is_none() && seen.kind.is_none_or(|kind| kind == Type::Text && seen.has_times);

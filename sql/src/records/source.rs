@@ -126,7 +126,9 @@ impl Source {
     }
 
     async fn look_up(&self, name: &str, warnings: &Warnings) -> Result<Topic> {
-        let (name, warnings, source) = (name.to_owned(), warnings.clone(), self.clone());
+        let name = name.to_owned();
+        let warnings = warnings.clone();
+        let source = self.clone();
         self.call(|client| async move {
             let admin = client.admin();
             let partitions = similar::explain(&admin, &name, admin.refresh_topic(&name, Duration::ZERO).await).await?;
@@ -143,13 +145,15 @@ impl Topic {
 
     /// The offsets of these partitions, or of all if there are none.
     pub async fn offsets(&self, partitions: &[u32], query: OffsetsQuery) -> Result<Vec<PartitionOffsets>> {
-        let (name, partitions) = (self.name.clone(), partitions.to_vec());
+        let name = self.name.clone();
+        let partitions = partitions.to_vec();
         self.source.call(|client| async move { client.admin().offsets(&name, &partitions, query).await }).await
     }
 
     /// The same, after open transactions have had a moment to end.
     pub async fn stable_offsets(&self, partitions: &[u32]) -> Result<Vec<PartitionOffsets>> {
-        let (all, mut held) = (self.offsets(partitions, OffsetsQuery::default()).await?, HeldBack::default());
+        let all = self.offsets(partitions, OffsetsQuery::default()).await?;
+        let mut held = HeldBack::default();
         all.iter().for_each(|marks| held.note(marks, None));
         if held.is_empty() {
             return Ok(all);
@@ -166,7 +170,9 @@ impl Topic {
 
     /// Fails without the permission to read. Offsets need less, so an empty topic wouldn't show it.
     pub async fn check_permission(&self, marks: &PartitionOffsets) -> Result<()> {
-        let (name, partition, end) = (self.name.clone(), marks.partition, marks.high_watermark);
+        let name = self.name.clone();
+        let partition = marks.partition;
+        let end = marks.high_watermark;
         let read = |client: Client| async move { client.admin().read_batches(&name, partition, end..end, 0).await };
         self.source.call(read).await.map(drop)
     }
@@ -216,7 +222,8 @@ impl Reader {
 
     /// The next records, whose bytes count against `budget`. `None` at the end of either.
     pub async fn next_chunk(&mut self, budget: &mut u64) -> Result<Option<Vec<ConsumedRecord>>> {
-        let (mut records, mut bytes) = (Vec::new(), 0);
+        let mut records = Vec::new();
+        let mut bytes = 0;
         while records.len() < CHUNK_RECORDS
             && bytes < (*budget).min(CHUNK_BYTES as u64)
             && let Some(found) = self.consumer.next().await.transpose()?

@@ -132,9 +132,11 @@ impl FlightService for Service {
         let (headers, ..) = request.into_parts();
         self.session(&headers).await?;
         let mut response = many([HandshakeResponse::default()]);
-        let bearer = |(user, secret): (Option<String>, String)| match user.filter(|_| !secret.starts_with("dlog_")) {
-            Some(user) => format!("Bearer {OF_HANDSHAKE}{}", base64::encode(format!("{user}:{secret}").as_bytes())),
-            None => format!("Bearer {secret}"),
+        let bearer = |(user, secret): (Option<String>, String)| match user {
+            Some(user) if !secret.starts_with("dlog_") => {
+                format!("Bearer {OF_HANDSHAKE}{}", base64::encode(format!("{user}:{secret}").as_bytes()))
+            }
+            _ => format!("Bearer {secret}"),
         };
         if let Some(bearer) = credentials(&headers).and_then(|shown| bearer(shown).parse().ok()) {
             response.metadata_mut().insert(AUTHORIZATION, bearer);
@@ -161,7 +163,8 @@ impl FlightService for Service {
     }
 
     async fn do_get(&self, request: Request<Ticket>) -> Answer<Self::DoGetStream> {
-        let (session, logged) = (self.session(request.metadata()).await?, Logged::default());
+        let session = self.session(request.metadata()).await?;
+        let logged = Logged::default();
         let rows = requests::run(&session, &request.get_ref().ticket, &logged.0).await?;
         let empty = RecordBatch::new_empty(rows.schema.clone());
         // Not all readers take a message without a batch.

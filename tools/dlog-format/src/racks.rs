@@ -102,7 +102,9 @@ impl Layout {
     }
 
     pub fn new(nodes: &[NodeStatus], topics: &[TopicDescription]) -> Layout {
-        let (mut layout, mut racks, mut voters) = (Layout::default(), Vec::new(), Vec::new());
+        let mut layout = Layout::default();
+        let mut racks = Vec::new();
+        let mut voters = Vec::new();
         for (status, node) in nodes.iter().filter_map(|status| Some((status, status.node.as_ref()?))) {
             let rack = Some(node.rack.clone()).filter(|rack| !rack.is_empty());
             racks.push((NodeId(node.id), RackNode { rack, takes_replicas: status.state != "decommissioning" }));
@@ -119,7 +121,8 @@ impl Layout {
             let kind = if topic.name == COORDINATOR_TOPIC { LogKind::Coordinator } else { LogKind::Records };
             for partition in &topic.partitions {
                 let voters = partition.moving.as_ref().map(|moving| layout.ids_of(&moving.voters));
-                let (nodes, moving_from) = (layout.ids_of(&partition.replicas), voters.filter(|set| !set.is_empty()));
+                let nodes = layout.ids_of(&partition.replicas);
+                let moving_from = voters.filter(|set| !set.is_empty());
                 layout.logs.push(Log { kind, topic: topic.name.clone(), nodes, moving_from });
             }
         }

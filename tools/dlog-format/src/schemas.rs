@@ -149,7 +149,9 @@ impl Registry {
     /// `patience` is how long an outage is waited for; `None` is without end.
     pub fn open(self: &Arc<Registry>, client: Client, patience: Option<Duration>, warn: Warn) -> Schemas {
         let client = client.with_selection(Default::default()).with_isolation(Default::default());
-        let (registry, has_read, cache) = (Arc::clone(self), AtomicBool::new(false), Mutex::default());
+        let registry = Arc::clone(self);
+        let has_read = AtomicBool::new(false);
+        let cache = Mutex::default();
         Schemas { registry, client, patience, warn, has_read, cache }
     }
 }
@@ -295,9 +297,10 @@ impl Schemas {
         let view = if is_reference { topic.known() } else { self.read(topic).await? };
         let found = Vec::from_iter(view.state().find(name, is_reference).into_iter().cloned());
         if !self.registry.are_alike(&view, &found).await? {
-            let advice = match found.iter().any(|version| version.in_context().is_some()) {
-                true => "give --schema-registry the URL of the right context, like https://HOST/contexts/.NAME",
-                false => "name the schema by its subject",
+            let advice = if found.iter().any(|version| version.in_context().is_some()) {
+                "give --schema-registry the URL of the right context, like https://HOST/contexts/.NAME"
+            } else {
+                "name the schema by its subject"
             };
             return Ok(Err(format!("different schemas have the id {}; {advice}", found[0].id.unwrap_or_default())));
         }
@@ -348,7 +351,8 @@ impl Schemas {
     where
         F: Future<Output = Result<T, RegistryError>>,
     {
-        let (mut retries, mut has_warned) = (Retries::from_now(PAUSES), false);
+        let mut retries = Retries::from_now(PAUSES);
+        let mut has_warned = false;
         loop {
             let pause = retries.next_pause();
             match request().await {

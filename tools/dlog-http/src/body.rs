@@ -53,7 +53,9 @@ impl Upload {
             _ => return Err(Problem::unsupported_body("the only Content-Encoding that a request may have is gzip")),
         };
         let declared_bytes = header(&head.headers, "content-length").and_then(|bytes| bytes.parse().ok()).unwrap_or(0);
-        let (body, may_wait, mut memory) = (Mutex::new(body), head.version < Version::HTTP_2, pool.reservation());
+        let body = Mutex::new(body);
+        let may_wait = head.version < Version::HTTP_2;
+        let mut memory = pool.reservation();
         memory.announce(declared_bytes.min(BYTES_MAX));
         Ok(Upload { body, declared_bytes, is_gzip, may_wait, uncounted: None, held: 0, pool: pool.clone(), memory })
     }
@@ -68,9 +70,10 @@ impl Upload {
     pub async fn part(&mut self) -> Result<Option<Bytes>, Problem> {
         if self.uncounted.is_none() {
             let next = next(&mut self.body);
-            self.uncounted = match self.held < UNCOUNTED_BYTES {
-                true => next.await?,
-                false => self.memory.wait_for_client_within(TIME_MAX, next).await.map_err(|_| too_slow())??,
+            self.uncounted = if self.held < UNCOUNTED_BYTES {
+                next.await?
+            } else {
+                self.memory.wait_for_client_within(TIME_MAX, next).await.map_err(|_| too_slow())??
             };
         }
         let Some(bytes) = self.uncounted.as_ref().map(Bytes::len) else { return Ok(None) };

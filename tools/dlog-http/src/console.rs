@@ -39,9 +39,10 @@ pub fn answer(method: &Method, path: &str, headers: &HeaderMap) -> Option<HttpRe
     let digest: String = Sha256::digest(&contents)[..8].iter().map(|byte| format!("{byte:02x}")).collect();
     // The tag is weak since the file may be sent compressed or not.
     let tag = format!("W/\"{digest}\"");
-    let answer = match headers.get(header::IF_NONE_MATCH).is_some_and(|known| *known == tag) {
-        true => HttpResponse::empty().with_status(StatusCode::NOT_MODIFIED),
-        false => HttpResponse::new(kind, contents),
+    let answer = if headers.get(header::IF_NONE_MATCH).is_some_and(|known| *known == tag) {
+        HttpResponse::empty().with_status(StatusCode::NOT_MODIFIED)
+    } else {
+        HttpResponse::new(kind, contents)
     };
     // Browsers must check for a new version each time, so that an upgrade shows at once.
     let answer = answer.with("etag", tag).with("cache-control", "no-cache");
@@ -50,7 +51,10 @@ pub fn answer(method: &Method, path: &str, headers: &HeaderMap) -> Option<HttpRe
 
 /// A debug build takes the files from the folder `DLOG_CONSOLE_FILES`, so a change needs no build.
 fn edited(name: &str) -> Option<Bytes> {
-    let folder = std::env::var_os("DLOG_CONSOLE_FILES").filter(|_| cfg!(debug_assertions))?;
+    let folder = std::env::var_os("DLOG_CONSOLE_FILES")?;
+    if !cfg!(debug_assertions) {
+        return None;
+    }
     std::fs::read(std::path::Path::new(&folder).join(name)).ok().map(Bytes::from)
 }
 

@@ -135,7 +135,8 @@ impl Cursor {
             let Range { start, end } = self.unread;
             let count = self.window.clamp(1, end - start);
             let offsets = if options.newest_first { end - count..end } else { start..start + count };
-            let (begun, topic) = (Instant::now(), &options.topic);
+            let begun = Instant::now();
+            let topic = &options.topic;
             let mut read =
                 admin.read_stored_batches(topic, self.partition, offsets.clone(), FETCH_BYTES, selection).await?;
             let got = read.next.0.saturating_sub(offsets.start);
@@ -149,7 +150,8 @@ impl Cursor {
                 }
                 read.batches.reverse();
             }
-            let (offsets, scanned_until) = (offsets.start..read.next.0, read.scanned_until.map(|at| at.0));
+            let offsets = offsets.start..read.next.0;
+            let scanned_until = read.scanned_until.map(|at| at.0);
             return Ok(Fetched { batches: read.batches, offsets, scanned_until });
         }
     }
@@ -170,7 +172,8 @@ impl Cursor {
         for (batch, is_selected) in &fetched.batches {
             let header = BatchHeader::decode(batch).map_err(corrupt)?;
             self.skip_to(options, if options.newest_first { header.next_offset() } else { header.base_offset }.0);
-            let (mut records, most) = (Vec::new(), (*is_selected || !options.is_search()).then_some(count));
+            let mut records = Vec::new();
+            let most = (*is_selected || !options.is_search()).then_some(count);
             let decoded = if header.is_control() { Ok(()) } else { self.decode(batch, options, most, &mut records) };
             if options.newest_first {
                 records.reverse();
@@ -221,8 +224,11 @@ impl Cursor {
         records: &mut Vec<OffsetRecord>,
     ) -> Result<(), BatchError> {
         let mut decoded = decode_records(batch)?;
-        let skipped =
-            most.filter(|_| options.newest_first).map_or(0, |most| self.unread.end.saturating_sub(most as u64 + 1));
+        let skipped = if options.newest_first {
+            most.map_or(0, |most| self.unread.end.saturating_sub(most as u64 + 1))
+        } else {
+            0
+        };
         let first = self.unread.start.max(skipped).max(decoded.header().base_offset.0);
         decoded.skip_to(Offset(first))?;
         let unread = usize::try_from(self.unread.end.saturating_sub(first)).unwrap_or(usize::MAX);
@@ -233,10 +239,13 @@ impl Cursor {
     }
 
     fn undecodable(&self, options: &ReadOptions, header: &BatchHeader, error: BatchError) -> Unreadable {
-        let (topic, partition, next) = (&options.topic, self.partition, header.next_offset());
-        let (offset, way) = match options.newest_first {
-            true => (self.unread.end.min(next.0) - 1, format!("to={}", header.base_offset)),
-            false => (self.unread.start, format!("from={next}")),
+        let topic = &options.topic;
+        let partition = self.partition;
+        let next = header.next_offset();
+        let (offset, way) = if options.newest_first {
+            (self.unread.end.min(next.0) - 1, format!("to={}", header.base_offset))
+        } else {
+            (self.unread.start, format!("from={next}"))
         };
         let record = Undecodable { offset: Offset(offset), next, error };
         let text = format!("{topic}/{partition}: {record}. Go on with `partition={partition}&{way}`");
@@ -289,9 +298,10 @@ fn shaped(options: &ReadOptions, partition: u32, offset: u64, record: &Record) -
         schemas: Default::default(),
     };
     let value_bytes = options.selection.value_bytes(record);
-    let json = match options.selection.omits_values {
-        true => RecordJson::without_value(&view, value_bytes),
-        false => RecordJson::new(&view, value_bytes.filter(|_| matches!(options.shape, Shape::Truncated(_)))),
+    let json = if options.selection.omits_values {
+        RecordJson::without_value(&view, value_bytes)
+    } else {
+        RecordJson::new(&view, if matches!(options.shape, Shape::Truncated(_)) { value_bytes } else { None })
     };
     let mut text = serde_json::to_vec(&json).expect("all keys are strings");
     text.shrink_to_fit();

@@ -80,7 +80,8 @@ struct Watcher {
 
 impl Watcher {
     fn start(call: &Call, partitions: &[u32]) -> Arc<Watch> {
-        let ((sender, news), mut task) = (watch::channel(Ok(Ranges::new())), JoinSet::new());
+        let (sender, news) = watch::channel(Ok(Ranges::new()));
+        let mut task = JoinSet::new();
         let watcher = Watcher {
             gateway: Arc::clone(&call.gateway),
             client: call.caller.client.clone(),

@@ -157,7 +157,8 @@ impl Stream {
     /// The end of each page's last line is sent only with what follows it. So an export that is cut
     /// between two pages ends with invalid JSON, which even a reader that checks nothing notices.
     async fn send_lines(&mut self, sink: &Sink, with_summary: bool, announced: Option<u64>) {
-        let (wanted, mut withheld) = (self.count, "");
+        let wanted = self.count;
+        let mut withheld = "";
         // The status is sent already, so only a broken stream can report an error.
         while self.count > 0 {
             if left(&self.ranges) == 0 {
@@ -190,7 +191,8 @@ impl Stream {
     /// Extends the ranges to the ends of the compacted records. A record that an export has missed
     /// may have been replaced by one after the end that the partition had at the start.
     async fn pass_compacted(&mut self) -> Result<(), Problem> {
-        let (call, partitions) = (&self.call, Vec::from_iter(self.ranges.keys().copied()));
+        let call = &self.call;
+        let partitions = Vec::from_iter(self.ranges.keys().copied());
         let offsets = call.admin().offsets(call.name(), &partitions, OffsetsQuery::default()).await;
         for one in self.source.confirm(call, offsets.map_err(Problem::from)).await? {
             self.ranges.entry(one.partition).and_modify(|range| range.end = range.end.max(one.compacted_to));
@@ -215,7 +217,8 @@ impl Stream {
         }
         let mut ends = Ends::of(&self.call, self.source.topic, &self.span.partitions);
         // A browser needs an id before it loses its connection, so the first is due at once.
-        let (mut sent, mut extended_at) = (None, None);
+        let mut sent = None;
+        let mut extended_at = None;
         let mut next = self.next_event().await;
         loop {
             let mut text = match next {

@@ -114,7 +114,10 @@ impl Guard {
 
     /// The answer to a browser that asks whether an allowed page may send a request.
     pub fn preflight(&self, request: &Parts) -> Option<HttpResponse> {
-        self.allowed_origin(request).filter(|_| request.method == Method::OPTIONS)?;
+        if request.method != Method::OPTIONS {
+            return None;
+        }
+        self.allowed_origin(request)?;
         let answer = HttpResponse::empty().with("access-control-allow-methods", "GET, POST, PUT, PATCH, DELETE").with(
             "access-control-allow-headers",
             "authorization, content-encoding, content-type, if-match, if-none-match, last-event-id",

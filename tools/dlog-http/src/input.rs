@@ -245,7 +245,8 @@ impl LineFormat {
 }
 
 fn numbered(parsed: impl Iterator<Item = Result<NewRecord, String>>) -> Result<Vec<NewRecord>, Problem> {
-    let (mut all, mut headers) = (Vec::new(), 0);
+    let mut all = Vec::new();
+    let mut headers = 0;
     for (given, number) in parsed.zip(1..) {
         let given = given.map_err(|why| Problem::invalid(format!("record {number}: {why}")))?;
         headers += given.1.headers.len();

@@ -70,7 +70,8 @@ pub async fn list(mut call: Call) -> HttpResult {
     let skip = u64::from(call.query.number("skip", 0..=u32::MAX)?.unwrap_or(0));
     let limit = call.query.number("limit", 1..=LIMIT_MAX)?.unwrap_or(50);
     let value_max = call.query.number("value_max", 0..=VALUE_BYTES_MAX)?.unwrap_or(KIB as u32);
-    let (is_newest_first, reason) = (call.query.choice("order", ORDERS)? == "newest", call.query.one("reason")?);
+    let is_newest_first = call.query.choice("order", ORDERS)? == "newest";
+    let reason = call.query.one("reason")?;
     call.query.end()?;
     let needs_all = is_newest_first || reason.is_some();
     if needs_all && state != JobState::Dead {
@@ -83,7 +84,8 @@ pub async fn list(mut call: Call) -> HttpResult {
     if state == JobState::Delayed && known.count() < enough {
         left_out = known.add_unexamined(&call.caller.client, None).await?;
     }
-    let (client, hidden) = (&call.caller.client, known.hidden);
+    let client = &call.caller.client;
+    let hidden = known.hidden;
     let mut all =
         if is_newest_first { Jobs::open_newest_first(client, known).await } else { Jobs::open(client, known).await };
     all.skip(skip).await?;
@@ -114,7 +116,8 @@ async fn change(mut call: Call, goal: Goal, overwrites: bool) -> HttpResult {
     let queue = call.name_in_path_or_query("queue")?;
     let chosen: Result<Vec<_>, _> = call.query.all("job").iter().map(|text| dlog_jobs::place(text)).collect();
     let chosen = chosen.map_err(|why| Problem::invalid(format!("job: {why}")))?;
-    let (is_all, is_dry_run) = (call.query.switch("all")?, call.query.switch("dry_run")?);
+    let is_all = call.query.switch("all")?;
+    let is_dry_run = call.query.switch("dry_run")?;
     let is_planned = call.query.switch("planned")?;
     let reason = call.query.one("reason")?;
     if reason.is_some() && (!is_all || goal == Goal::DiscardDelayed) {
@@ -133,7 +136,8 @@ async fn change(mut call: Call, goal: Goal, overwrites: bool) -> HttpResult {
     // Letters that are on their way have to be settled before the timeout.
     let end = Instant::now() + call.timeout / 3;
     let is_stopped = &|| Instant::now() > end;
-    let (client, jobs) = (&call.caller.client, (!is_all).then_some(&chosen[..]));
+    let client = &call.caller.client;
+    let jobs = (!is_all).then_some(&chosen[..]);
     let mut report = Report::default();
     let change = Change {
         client,

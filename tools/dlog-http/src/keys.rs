@@ -88,7 +88,8 @@ fn level(call: &mut Call) -> Result<ReadLevel, Problem> {
 }
 
 pub async fn get(mut call: Call) -> HttpResult {
-    let (level, key) = (level(&mut call)?, &key(&call)?);
+    let level = level(&mut call)?;
+    let key = &key(&call)?;
     let (table, entry) =
         with_table(&call, |table| async move { table.with_read(level).get(key.clone()).await }).await?;
     let absent = || format!("table {} does not have this key", call.name());
@@ -96,11 +97,12 @@ pub async fn get(mut call: Call) -> HttpResult {
         entry.ok_or_else(|| Problem::of_reason(ErrorCode::InvalidArgument, ErrorReason::KeyNotFound, absent()))?;
     let current = [None, Some(table.topic_id())].map(|topic| Some(Tag(entry.revision, topic)));
     let is_current = |tag: &str| tag == "*" || current.contains(&Tag::parse(tag.trim_start_matches("W/")));
-    let answer =
-        match header(&call.headers, "if-none-match").unwrap_or_default().split(',').map(str::trim).any(is_current) {
-            true => HttpResponse::empty().with_status(StatusCode::NOT_MODIFIED),
-            false => HttpResponse::new(BYTES, entry.value).with("content-disposition", "attachment"),
-        };
+    let answer = if header(&call.headers, "if-none-match").unwrap_or_default().split(',').map(str::trim).any(is_current)
+    {
+        HttpResponse::empty().with_status(StatusCode::NOT_MODIFIED)
+    } else {
+        HttpResponse::new(BYTES, entry.value).with("content-disposition", "attachment")
+    };
     let answer = answer.with("etag", Tag::text(&table, entry.revision));
     Ok(answer.with("dlog-partition", entry.partition).with("dlog-timestamp", entry.timestamp.0))
 }
@@ -114,7 +116,8 @@ pub async fn delete(call: Call) -> HttpResult {
 }
 
 async fn write(mut call: Call, is_put: bool) -> HttpResult {
-    let (key, (condition, topic)) = (&key(&call)?, condition(&call.headers, is_put)?);
+    let key = &key(&call)?;
+    let (condition, topic) = condition(&call.headers, is_put)?;
     if is_put && call.headers.contains_key("content-range") {
         return Err(Problem::invalid("a put replaces the whole value, so it takes no Content-Range"));
     }
@@ -166,7 +169,10 @@ pub async fn list(mut call: Call) -> HttpResult {
 }
 
 async fn page(table: Table, options: &ListOptions, limit: usize) -> Result<KeysJson, Error> {
-    let (mut listing, mut page, mut last, mut bytes) = (table.list(options.clone()), KeysJson::default(), None, 0);
+    let mut listing = table.list(options.clone());
+    let mut page = KeysJson::default();
+    let mut last = None;
+    let mut bytes = 0;
     while let Some(entry) = listing.next().await? {
         if page.entries.len() == limit || bytes >= PAGE_BYTES {
             page.next = Some(Field(last));

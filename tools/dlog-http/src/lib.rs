@@ -210,7 +210,7 @@ impl Gateway {
         }
         let switched_off = |text| Err(Problem::new(StatusCode::NOT_FOUND, ErrorCode::Unsupported, text));
         let is_registry = registry::is_asked(head);
-        let file = console::answer(&head.method, head.uri.path(), &head.headers).filter(|_| !is_registry);
+        let file = if is_registry { None } else { console::answer(&head.method, head.uri.path(), &head.headers) };
         match (self.mode, file) {
             (HttpMode::Off, _) => return switched_off("this node has HTTP switched off (--http off)"),
             (HttpMode::Api, Some(_)) => return switched_off("this node has its console switched off (--http api)"),
@@ -279,18 +279,20 @@ where
         None => gateway.handle(&*authenticator, &head, body).await,
     };
     let mut answer = answered.unwrap_or_else(|problem| refusal(&head, problem));
-    answer = match head.method.is_safe() {
-        true => answer.try_counted(&gateway.memory.answers).unwrap_or_else(|error| refusal(&head, error.into())),
-        false => answer.counted(&gateway.memory.answers).await,
+    answer = if head.method.is_safe() {
+        answer.try_counted(&gateway.memory.answers).unwrap_or_else(|error| refusal(&head, error.into()))
+    } else {
+        answer.counted(&gateway.memory.answers).await
     };
     gateway.guard.share(&head, answer).into_http(&head, Some(&gateway.memory)).await
 }
 
 /// An error in the form that the request's client expects.
 fn refusal(head: &Parts, problem: Problem) -> HttpResponse {
-    match head.uri.path().starts_with("/v1/") {
-        true => reconnect::response_to(head, problem),
-        false => registry::response_to(head, problem),
+    if head.uri.path().starts_with("/v1/") {
+        reconnect::response_to(head, problem)
+    } else {
+        registry::response_to(head, problem)
     }
 }
 

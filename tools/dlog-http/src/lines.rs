@@ -45,7 +45,8 @@ pub async fn whole(body: &mut Upload) -> Result<Bytes, Problem> {
 }
 
 pub async fn records(mut call: Call, mut format: LineFormat, common: write::Common) -> HttpResult {
-    let (begun, mut progress) = (Instant::now(), Progress::default());
+    let begun = Instant::now();
+    let mut progress = Progress::default();
     let problem = loop {
         if progress.has_ended && progress.ready.is_empty() {
             return Ok(HttpResponse::json(&progress.tally.report(begun.elapsed())));
@@ -93,7 +94,8 @@ impl Progress {
 
     /// Waits for the next whole lines.
     async fn receive(&mut self, upload: &mut Upload) -> Result<Bytes, Problem> {
-        let (mut whole, mut until) = (0, Instant::now() + body::TIME_MAX);
+        let mut whole = 0;
+        let mut until = Instant::now() + body::TIME_MAX;
         while whole == 0 || self.waiting.len() < CHUNK_BYTES {
             let part = match timeout_at(until, upload.part()).await {
                 Ok(part) => part?,
@@ -110,7 +112,8 @@ impl Progress {
                 (self.has_ended, whole) = (true, self.waiting.len());
                 break;
             };
-            let (before, is_first) = (self.waiting.len(), self.waiting_bytes() == 0);
+            let before = self.waiting.len();
+            let is_first = self.waiting_bytes() == 0;
             self.decoder.push(&part, &mut self.waiting)?;
             if let Some(at) = memchr::memrchr(b'\n', &self.waiting[before..]) {
                 (whole, until) = (before + at + 1, until.min(Instant::now() + LINGER));
@@ -134,7 +137,9 @@ impl Progress {
         text: &[u8],
         common: write::Common,
     ) -> Result<(), Problem> {
-        let (mut given, mut numbers, mut wrong) = (Vec::new(), Vec::new(), None);
+        let mut given = Vec::new();
+        let mut numbers = Vec::new();
+        let mut wrong = None;
         for line in text.split_inclusive(|byte| *byte == b'\n') {
             if !line.trim_ascii().is_empty() {
                 match format.record(line) {

@@ -153,7 +153,8 @@ fn describe(route: &Route, components: &mut Components) -> Value {
 }
 
 fn document() -> Value {
-    let (mut components, mut paths) = (Components::new(), Value::Null);
+    let mut components = Components::new();
+    let mut paths = Value::Null;
     for route in ROUTES {
         paths[format!("/v1/{}", route.path)][route.method.to_lowercase()] = describe(route, &mut components);
     }

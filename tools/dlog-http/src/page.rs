@@ -138,7 +138,9 @@ impl Page {
         count: usize,
         may_be_light: bool,
     ) -> Result<Option<Page>, Problem> {
-        let (gateway, admin, mut page) = (&call.gateway, call.admin(), Page::default());
+        let gateway = &call.gateway;
+        let admin = call.admin();
+        let mut page = Page::default();
         let mut open: Vec<_> = ranges.iter().filter(|(_, range)| !range.is_empty()).collect();
         if open.is_empty() {
             return Ok(Some(page));
@@ -147,10 +149,14 @@ impl Page {
         open.sort_by_key(|(_, range)| Reverse(range.end - range.start));
         open.truncate(PARTITIONS_MAX);
         let bytes_max = page.begin(gateway, options.is_search() && !may_be_light, may_be_light).await?;
-        let (share, room) = (count.min(2 * count / open.len() + 1), bytes_max / open.len());
+        let share = count.min(2 * count / open.len() + 1);
+        let room = bytes_max / open.len();
         let window = if options.is_search() { SEARCH_FIRST_OFFSETS.div_ceil(open.len()) } else { share };
         let mut cursors: Vec<_> = open.into_iter().map(|(at, range)| Cursor::new(*at, range.clone(), window)).collect();
-        let (begun, mut bytes, mut looked_at, mut is_warm) = (Instant::now(), 0, 0, false);
+        let begun = Instant::now();
+        let mut bytes = 0;
+        let mut looked_at = 0;
+        let mut is_warm = false;
         let turn = |cursor: &&mut Cursor| {
             (cursor.time().map(|ms| if options.newest_first { !ms } else { ms }), cursor.partition)
         };
@@ -165,9 +171,10 @@ impl Page {
                 page.records.extend(cursor.found.pop_front());
                 continue;
             }
-            let is_spent = match options.is_search() {
-                true => looked_at >= SEARCH_BYTES || begun.elapsed() >= SEARCH_TIME,
-                false => begun.elapsed() >= TIMEOUT || bytes >= bytes_max - bytes_max / 8,
+            let is_spent = if options.is_search() {
+                looked_at >= SEARCH_BYTES || begun.elapsed() >= SEARCH_TIME
+            } else {
+                begun.elapsed() >= TIMEOUT || bytes >= bytes_max - bytes_max / 8
             };
             // A page that ended before it got anywhere would be asked for again and again.
             if is_spent && cursor.time().is_some() && !(cursor.is_stuck && page.records.is_empty()) {
@@ -178,14 +185,16 @@ impl Page {
                 break;
             }
             let most = if cursor.time().is_some() { count - page.records.len() } else { share };
-            let (is_first, asked_at) = (cursor.time().is_none(), Instant::now());
+            let is_first = cursor.time().is_none();
+            let asked_at = Instant::now();
             let fetched = cursor.fetch(&admin, options).await?;
             let is_cold = is_first && asked_at.elapsed() >= SLOW_FETCH;
             let is_light = is_light(&fetched.batches);
             if page.must_be_light && !is_light {
                 return Ok(None);
             }
-            let (mut moved, shared) = (std::mem::take(cursor), Arc::clone(options));
+            let mut moved = std::mem::take(cursor);
+            let shared = Arc::clone(options);
             let scan = move || moved.scan(&fetched, &shared, most, room).map(|bytes| (moved, bytes));
             let scanned = if is_light { scan() } else { unpack(gateway, scan).await? }.map_err(damaged)?;
             (*cursor, looked_at) = (scanned.0, looked_at + scanned.1);

@@ -114,7 +114,8 @@ impl ResultJson {
         match result {
             Ok(at) => ResultJson { partition: Some(at.partition), offset: Some(at.offset.0), error: None },
             Err(Problem { detail, .. }) => {
-                let (code, outcome) = (detail.name(), detail.outcome.into());
+                let code = detail.name();
+                let outcome = detail.outcome.into();
                 let error = RecordErrorJson { code, outcome, detail: detail.message.clone() };
                 ResultJson { partition: None, offset: None, error: Some(error) }
             }

@@ -112,7 +112,8 @@ pub struct ReceiptsJson {
 }
 
 pub async fn list(mut call: Call) -> HttpResult {
-    let (listing, admin) = (Listing::take(&mut call.query, &["name"])?, call.admin());
+    let listing = Listing::take(&mut call.query, &["name"])?;
+    let admin = call.admin();
     let mut groups = dlog_jobs::without_bookkeeping(&admin, admin.list_groups().await?).await;
     groups.retain(|group| group.kind == KIND);
     let mut total = listing.select(&mut groups, |group| &group.group);

@@ -62,7 +62,8 @@ struct SearchedJson {
 
 /// The options of a read as JSON. Takes the parameters that say how much of each value is wanted.
 fn json_options(call: &mut Call, filter: Filter) -> Result<ReadOptions, Problem> {
-    let (value_max, no_values) = (call.query.number("value_max", 0..=usize::MAX)?, call.query.switch("no_values")?);
+    let value_max = call.query.number("value_max", 0..=usize::MAX)?;
+    let no_values = call.query.switch("no_values")?;
     if no_values && value_max.is_some() {
         return Err(Problem::invalid("no_values and value_max contradict each other; give one"));
     }
@@ -126,7 +127,8 @@ async fn one(call: Call, options: ReadOptions, kind: &'static str, after: &str) 
     let (Ok(partition), Ok(offset)) = (call.names[1].parse(), call.names[2].parse::<u64>()) else {
         return Err(Problem::invalid("a record's path ends with its partition and its offset, like records/0/17"));
     };
-    let (from, to) = (From::Offset(offset), Some(To::Offset(offset.saturating_add(1))));
+    let from = From::Offset(offset);
+    let to = Some(To::Offset(offset.saturating_add(1)));
     let (starts, ends) = Default::default();
     let span = Span { partitions: vec![partition], from, to, starts, ends, is_linearizable: false };
     let options = Arc::new(options);

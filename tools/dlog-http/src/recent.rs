@@ -90,7 +90,8 @@ impl History {
         let all = admin.nodes().await?;
         let mut asked = JoinSet::new();
         for node in all.iter().filter(|status| status.alive).filter_map(|status| status.node.clone()) {
-            let (admin, wanted) = (admin.clone(), wanted.clone());
+            let admin = admin.clone();
+            let wanted = wanted.clone();
             let stats = async move { admin.node_stats_with(&node.name, wanted).await };
             asked.spawn(tokio::time::timeout(NODE_TIMEOUT, stats));
         }
@@ -111,7 +112,7 @@ impl History {
 
     /// How many of the newest samples have the figures of every node.
     fn complete(&self) -> usize {
-        self.nodes.iter().map(|node| node.recent.len()).min().filter(|_| self.is_whole).unwrap_or(0)
+        if self.is_whole { self.nodes.iter().map(|node| node.recent.len()).min().unwrap_or(0) } else { 0 }
     }
 
     fn series(&self, figure: fn(&RecentFigures) -> Option<u64>, join: fn(u64, u64) -> u64) -> Vec<Option<u64>> {
@@ -179,7 +180,8 @@ impl History {
 
 /// The last hour of the cluster, or else of a topic and of a group.
 pub async fn show(mut call: Call) -> HttpResult {
-    let (topic, group) = (call.query.one("topic")?, call.query.one("group")?);
+    let topic = call.query.one("topic")?;
+    let group = call.query.one("group")?;
     call.query.end()?;
     let wanted = NodeStatsRequest {
         topics: Vec::from_iter(topic.clone()),

@@ -43,7 +43,9 @@ pub async fn answer(gateway: &Arc<Gateway>, caller: Arc<HttpCaller>, head: &Part
     }
     let body = upload.whole().await?;
     upload.reserve_decoded(COPIES * body.len()).await?;
-    let (gateway, method, uri) = (Arc::clone(gateway), head.method.clone(), head.uri.clone());
+    let gateway = Arc::clone(gateway);
+    let method = head.method.clone();
+    let uri = head.uri.clone();
     // Reading the topic and writing a long list would delay the acks of the thread that has the sockets.
     let work = heavy::run_if(true, async move {
         let target = uri.path_and_query().map_or("", |target| target.as_str());

@@ -69,8 +69,8 @@ pub struct Sink {
 impl Sink {
     /// A sink, and the body that has what it takes.
     fn new(memory: &Memory) -> (Sink, Body) {
-        let ((parts, receiver), is_finished) =
-            (parts::channel(&memory.parts, UNREAD_MAX), Arc::<AtomicBool>::default());
+        let (parts, receiver) = parts::channel(&memory.parts, UNREAD_MAX);
+        let is_finished = Arc::<AtomicBool>::default();
         let sink = Sink { parts, answers: memory.answers.clone(), is_finished: Arc::clone(&is_finished) };
         let end = tokio_stream::once(()).filter_map(move |()| {
             (!is_finished.load(Ordering::Acquire)).then(|| Err(io::Error::other("the response was aborted")))

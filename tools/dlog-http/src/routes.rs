@@ -158,7 +158,8 @@ impl Call {
             return Err(Problem::invalid("timeout is 0; write it like 5s"));
         }
         let body = Upload::new(head, body, &gateway.memory.uploads)?;
-        let (headers, target) = (head.headers.clone(), head.uri.to_string());
+        let headers = head.headers.clone();
+        let target = head.uri.to_string();
         Ok(Call { gateway, caller, is_open, names, query, headers, body, timeout, target, reports_age: Duration::ZERO })
     }
 
@@ -228,7 +229,9 @@ impl Route {
         }
         // A list with the last minutes asks every node, as an overview does.
         let is_shared = may_be_old && (self.kind == Kind::Overview || call.query.has("recent"));
-        let (caller, target, timeout) = (Arc::clone(&call.caller), call.target.clone(), call.timeout);
+        let caller = Arc::clone(&call.caller);
+        let target = call.target.clone();
+        let timeout = call.timeout;
         let answering = (self.handler)(call);
         match self.kind {
             Kind::Write => answering.await,

@@ -47,7 +47,8 @@ pub async fn seek(mut call: Call) -> HttpResult {
     let group = call.query.one("name")?.filter(|name| !name.is_empty()).ok_or_else(missing)?;
     let topic = call.query.one("topic")?.ok_or_else(missing)?;
     let to = call.query.read("to", |text| From::parse(text, units::now_ms()))?.ok_or_else(missing)?;
-    let (partition, dry_run) = (call.query.number("partition", 0..=u32::MAX)?, call.query.switch("dry_run")?);
+    let partition = call.query.number("partition", 0..=u32::MAX)?;
+    let dry_run = call.query.switch("dry_run")?;
     let mut planned = None;
     if call.query.switch("planned")? {
         let body: PlanJson = parsed_within(&mut call, MIB).await?;

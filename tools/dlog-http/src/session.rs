@@ -62,7 +62,10 @@ impl Cookie {
 
     /// The token in a request's cookie. A foreign page can't use it, even one that may call.
     pub fn read(&self, request: &Parts) -> Option<Result<Bearer, NotAToken>> {
-        let lines = request.headers.get_all("cookie").into_iter().filter(|_| !Guard::is_foreign(request));
+        if Guard::is_foreign(request) {
+            return None;
+        }
+        let lines = request.headers.get_all("cookie").into_iter();
         // Other programs' cookies for this host needn't be text.
         let mut pairs = lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b';')).flat_map(str::from_utf8);
         pairs.find_map(|pair| pair.trim().strip_prefix(&self.name)?.strip_prefix('=')).map(str::parse)
@@ -78,9 +81,12 @@ impl Cookie {
 pub fn credentials(request: &Parts) -> Credentials {
     // A browser that has once sent Basic credentials adds them by itself, as it does a cookie. So a
     // foreign page can't use them either.
-    basic(&request.headers)
-        .filter(|_| !Guard::is_foreign(request))
-        .unwrap_or_else(|| Credentials { token: bearer(&request.headers), user: None })
+    if let Some(credentials) = basic(&request.headers)
+        && !Guard::is_foreign(request)
+    {
+        return credentials;
+    }
+    Credentials { token: bearer(&request.headers), user: None }
 }
 
 fn bearer(headers: &HeaderMap) -> Option<Result<Bearer, NotAToken>> {

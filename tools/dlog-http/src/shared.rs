@@ -34,14 +34,16 @@ impl<T: Clone + Send + Sync + 'static> Shared<T> {
         let slot = {
             let mut slots = self.0.lock().expect("no holder panics");
             slots.retain(|_, slot| slot.get().map_or(Arc::strong_count(slot) > 1, Result::is_ok));
-            match slots.len() < KEYS_MAX || slots.contains_key(key) {
-                true => Arc::clone(slots.entry(key.to_owned()).or_default()),
-                false => Slot::default(),
+            if slots.len() < KEYS_MAX || slots.contains_key(key) {
+                Arc::clone(slots.entry(key.to_owned()).or_default())
+            } else {
+                Slot::default()
             }
         };
         let make = || async {
             let made = make.await;
-            let (slots, old) = (Arc::clone(&self.0), Arc::downgrade(&slot));
+            let slots = Arc::clone(&self.0);
+            let old = Arc::downgrade(&slot);
             tokio::spawn(async move {
                 tokio::time::sleep(age).await;
                 slots.lock().expect("no holder panics").retain(|_, slot| Arc::as_ptr(slot) != old.as_ptr());

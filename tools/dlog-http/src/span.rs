@@ -53,9 +53,10 @@ impl Source {
         let offsets = ranges.iter().map(|(partition, range)| (*partition, side(range))).collect();
         // During an upgrade the next request may reach an older node. That would ignore an event's
         // id in the newer form, and skip records.
-        let bookmark = match (call.gateway.level)() >= LEVEL_OF_TOPIC_IDS {
-            true => Bookmark { offsets, is_of_all: self.is_all, topic: Some(self.topic) },
-            false => Bookmark { offsets, ..Bookmark::default() },
+        let bookmark = if (call.gateway.level)() >= LEVEL_OF_TOPIC_IDS {
+            Bookmark { offsets, is_of_all: self.is_all, topic: Some(self.topic) }
+        } else {
+            Bookmark { offsets, ..Bookmark::default() }
         };
         bookmark.to_string()
     }
@@ -84,10 +85,12 @@ fn recreated(topic: &str) -> Problem {
 
 fn partitions(text: &str) -> Result<Vec<u32>, String> {
     let wrong = || format!("{text:?} is not a list of partitions; write 3, or 0,2, or 0-99");
-    let (mut all, mut named) = (BTreeSet::new(), 0);
+    let mut all = BTreeSet::new();
+    let mut named = 0;
     for part in text.split(',') {
         let (first, last) = part.split_once('-').unwrap_or((part, part));
-        let (first, last): (u32, u32) = (first.parse().map_err(|_| wrong())?, last.parse().map_err(|_| wrong())?);
+        let first: u32 = first.parse().map_err(|_| wrong())?;
+        let last: u32 = last.parse().map_err(|_| wrong())?;
         named += u64::from(last.checked_sub(first).ok_or_else(wrong)?) + 1;
         if named > PARTITIONS_PER_TOPIC_MAX.into() {
             return Err(wrong());
@@ -140,7 +143,8 @@ impl Span {
             return Err(recreated(call.name()));
         }
         if partitions.len() > partitions_max {
-            let (count, last) = (partitions.len(), partitions_max - 1);
+            let count = partitions.len();
+            let last = partitions_max - 1;
             return Err(Problem::invalid(format!(
                 "{count} partitions are too many for one request: add partition=0-{last}"
             )));
@@ -162,7 +166,8 @@ impl Span {
     }
 
     async fn ranges(&self, call: &Call, partitions: &[u32], source: &mut Source) -> Result<Ranges, Problem> {
-        let (admin, topic) = (call.admin(), call.name());
+        let admin = call.admin();
+        let topic = call.name();
         let options = ConsumerOptions {
             partitions: partitions.to_vec(),
             from: self.from.start(),
@@ -177,13 +182,16 @@ impl Span {
         for (partition, range) in partitions.iter().zip(found) {
             // All records of an added partition came after the bookmark.
             let is_added = self.ends.is_of_all && !self.ends.offsets.contains_key(partition);
-            let (start, end) = (range.position.next, range.position.until.filter(|_| !is_added));
+            let start = range.position.next;
+            let end = if is_added { None } else { range.position.until };
             ranges.insert(*partition, start.0..end.unwrap_or(start).max(start).0);
             source.dense_from.insert(*partition, range.dense_from);
         }
         // Offsets need less permission than records. A caller without permission to read must get an
         // error, not an empty page.
-        if let Some((partition, range)) = ranges.first_key_value().filter(|_| !call.is_open) {
+        if let Some((partition, range)) = ranges.first_key_value()
+            && !call.is_open
+        {
             admin.read_batches(topic, *partition, range.end..range.end, 0).await?;
         }
         Ok(ranges)

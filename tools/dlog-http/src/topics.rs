@@ -161,7 +161,9 @@ pub async fn parsed_within<T: DeserializeOwned>(call: &mut Call, bytes_max: usiz
 pub async fn list(mut call: Call) -> HttpResult {
     let listing = Listing::take(&mut call.query, TOPIC_ORDERS)?;
     let Listing { sort, limit, recent, .. } = listing;
-    let (admin, by_size, by_rate) = (call.admin(), sort == "size", sort == "rate");
+    let admin = call.admin();
+    let by_size = sort == "size";
+    let by_rate = sort == "rate";
     // No single node knows the rates, and nodes select only by prefix, so the rest is done here.
     let is_search = !listing.part.is_empty();
     let wanted = ListTopicsRequest {
@@ -200,7 +202,8 @@ pub async fn list(mut call: Call) -> HttpResult {
 }
 
 pub async fn create(mut call: Call) -> HttpResult {
-    let (dry_run, if_not_exists) = (call.query.switch("dry_run")?, call.query.switch("if_not_exists")?);
+    let dry_run = call.query.switch("dry_run")?;
+    let if_not_exists = call.query.switch("if_not_exists")?;
     let NewTopicJson { name, partitions, replicas, config } = parsed(&mut call).await?;
     let topic =
         NewTopic { name: name.clone(), partitions, replicas, config: settings(config)?, if_not_exists, dry_run };
@@ -253,7 +256,8 @@ pub async fn delete(mut call: Call) -> HttpResult {
     let admin = admin_for_id(&mut call)?;
     call.query.end()?;
     let deleted = admin.delete_topic(call.name(), dry_run).await?;
-    let (id, partitions) = (deleted.topic_id, deleted.partitions as usize);
+    let id = deleted.topic_id;
+    let partitions = deleted.partitions as usize;
     Ok(HttpResponse::json(&TopicChangeJson { name: call.name(), id, partitions, created: None, dry_run }))
 }
 

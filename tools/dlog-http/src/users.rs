@@ -35,7 +35,8 @@ pub async fn list(call: Call) -> HttpResult {
     let mut users = BTreeMap::from_iter(access.users.iter().map(|name| (name, UserJson::default())));
     for given in &access.grants {
         let grant = Grant::from(given);
-        let (operation, resource) = (grant.operation().name(), grant.resource().name());
+        let operation = grant.operation().name();
+        let resource = grant.resource().name();
         let json = GrantJson { operation, resource, pattern: grant.pattern(), role: grant.role() };
         users.entry(&given.user).or_default().grants.push(json);
     }

@@ -63,7 +63,8 @@ pub async fn producer(call: Call) -> HttpResult {
 
 /// Appends records. It succeeds only if all of them are on the disks of a majority.
 pub async fn records(mut call: Call) -> HttpResult {
-    let (layout, query) = (Layout::of(&call.headers, &mut call.query)?, &mut call.query);
+    let layout = Layout::of(&call.headers, &mut call.query)?;
+    let query = &mut call.query;
     let partition = query.number("partition", 0..=u32::MAX)?;
     let sequence = match (partition, query.number("producer", 0..=i64::MAX)?, query.number("sequence", 0..=i32::MAX)?) {
         (_, None, None) => None,
@@ -176,7 +177,8 @@ async fn append_once(
     partition: u32,
     sequence: ProducerSequence,
 ) -> Result<u64, Problem> {
-    let (batch, admin) = (batch_of(given, sequence)?, call.admin());
+    let batch = batch_of(given, sequence)?;
+    let admin = call.admin();
     let append = call.with_topic(|| admin.append_batch(call.name(), partition, batch.clone()));
     Ok(within(call.timeout, Outcome::Unknown, append).await?.base_offset)
 }
@@ -191,7 +193,8 @@ async fn append_if(
     if given.is_empty() {
         return Err(Problem::invalid("if_end needs at least one record"));
     }
-    let (admin, records) = (call.admin(), || given.iter().map(|(_, record)| record.clone()).collect());
+    let admin = call.admin();
+    let records = || given.iter().map(|(_, record)| record.clone()).collect();
     let append = call.with_topic(|| async {
         match sequence {
             Some(own) => admin.append_batch_if(call.name(), partition, end, batch_of(given.clone(), own)?).await,
@@ -208,7 +211,8 @@ async fn append_if(
 
 fn batch_of(given: Vec<NewRecord>, sequence: ProducerSequence) -> Result<Bytes, Error> {
     let refused = |error: BatchError| Error::new(error.to_detail(Stage::Service));
-    let (mut builder, now) = (BatchBuilder::new(Codec::None), TimestampMs(units::now_ms()));
+    let mut builder = BatchBuilder::new(Codec::None);
+    let now = TimestampMs(units::now_ms());
     builder.set_producer(Some(sequence));
     for (_, mut record) in given {
         if record.timestamp == TimestampMs::NONE {

@@ -96,8 +96,12 @@ impl Change<'_> {
         }
         // This comes before any change, so that the letters of jobs that die again are left alone.
         let mut partitions = Partitions::default();
-        let to_retry = known.ranges().chain(&known.counted).filter(|_| !self.discards());
-        partitions.ask(self.client, to_retry.chain(&known.unread).collect()).await;
+        let mut needed = Vec::new();
+        if !self.discards() {
+            needed.extend(known.ranges().chain(&known.counted));
+        }
+        needed.extend(&known.unread);
+        partitions.ask(self.client, needed).await;
         let failure_of_unread = partitions.remove_failed(&mut known.unread);
         known.unread = known.unread.iter().flat_map(|letters| inside(partitions.written.divide(letters))).collect();
         let plan = Plan::of(&known);

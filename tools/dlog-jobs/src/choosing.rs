@@ -48,7 +48,8 @@ pub async fn choose(
             by_name.entry(name_of(place)).and_modify(|jobs| jobs.push(job.clone()));
         }
     }
-    let (mut missing, mut letters) = (0, BTreeSet::new());
+    let mut missing = 0;
+    let mut letters = BTreeSet::new();
     for (name, jobs) in by_name {
         match &jobs[..] {
             [] => missing += 1,

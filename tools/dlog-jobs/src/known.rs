@@ -32,7 +32,8 @@ impl Known {
         let mut known = Known { queue: queue.to_owned(), ..Known::default() };
         // Letters come first, since their jobs join the others when they expire.
         let has_letters = state == JobState::Dead && known.find_letters(admin, enough).await?;
-        let (mut from, mut count) = (None, 0);
+        let mut from = None;
+        let mut count = 0;
         loop {
             let page = match admin.page_of_jobs(queue, state, from).await {
                 Err(error) if error.code() == ErrorCode::Unsupported && has_letters => return Ok(known),
@@ -49,7 +50,10 @@ impl Known {
 
     /// Returns whether the queue can have letters.
     async fn find_letters(&mut self, admin: &Admin, enough: u64) -> Result<bool, Error> {
-        let (mut from, mut tails, mut tails_are_empty, mut count) = (None, Vec::new(), false, 0);
+        let mut from = None;
+        let mut tails = Vec::new();
+        let mut tails_are_empty = false;
+        let mut count = 0;
         loop {
             let page = match admin.list_letters(&self.queue, from).await {
                 Err(error) if error.code() == ErrorCode::Unsupported => return self.find_old_letters(admin).await,

@@ -94,7 +94,8 @@ impl Jobs {
             *lowest = first.min(*lowest);
             all.push(death);
         }
-        let (mut letters, mut partitions) = ([known.counted, known.unread].concat(), Partitions::default());
+        let mut letters = [known.counted, known.unread].concat();
+        let mut partitions = Partitions::default();
         partitions.ask(client, letters.iter().collect()).await;
         let failure = partitions.remove_failed(&mut letters);
         let unread = Records::new(client, letters);
@@ -125,7 +126,8 @@ impl Jobs {
     /// At most `count` jobs of the next range.
     fn take(&mut self, count: u64) -> Option<Neighbours> {
         let whole = self.ranges.pop_front()?;
-        let (JobRange { first, end, .. }, count) = (&whole.jobs, count.min(length(&whole.jobs)));
+        let JobRange { first, end, .. } = &whole.jobs;
+        let count = count.min(length(&whole.jobs));
         let (taken, rest) = if self.is_newest_first {
             (end - count..*end, *first..end - count)
         } else {
@@ -147,7 +149,8 @@ impl Jobs {
             |death: &&Death| death.jobs.as_ref().is_some_and(|jobs| (jobs.first..jobs.end).contains(&place.first));
         let death = deaths.and_then(|(_, all)| all.iter().find(has_it));
         place.deliveries = place.deliveries.or(death.and_then(|death| death.jobs.as_ref()?.deliveries));
-        let (reason, died_ms) = (death.map(|death| death.reason.clone()), death.map(|death| death.at_ms));
+        let reason = death.map(|death| death.reason.clone());
+        let died_ms = death.map(|death| death.at_ms);
         Ok(Some(Job { place, reason, died_ms, letter, is_remembered: true, record: None, value_bytes: None }))
     }
 
@@ -162,7 +165,9 @@ impl Jobs {
             };
             let Some(found) = found else { return Ok(None) };
             let Some(origin) = Origin::of(&found.record).filter(|origin| origin.queue == self.queue) else { continue };
-            let (topic, partition, first) = (origin.topic.clone(), origin.partition, origin.offset);
+            let topic = origin.topic.clone();
+            let partition = origin.partition;
+            let first = origin.offset;
             let place = JobRange { topic, partition, first, end: first.saturating_add(1), ..JobRange::default() };
             let letter = Some(found.place());
             let mut job = Job {
@@ -210,8 +215,12 @@ impl Jobs {
                 job.shorten(value_max);
             }
         };
-        self.read_into(&mut jobs, |job| job.letter.clone().filter(|_| job.is_remembered && is_lacking(job)), note)
-            .await?;
+        self.read_into(
+            &mut jobs,
+            |job| if job.is_remembered && is_lacking(job) { job.letter.clone() } else { None },
+            note,
+        )
+        .await?;
         Ok(jobs)
     }
 

@@ -78,7 +78,8 @@ impl<'a> Pass<'a> {
     }
 
     async fn read(&self, records: &mut Records) -> Result<Vec<Read>, Error> {
-        let (mut batch, mut bytes) = (Vec::new(), 0);
+        let mut batch = Vec::new();
+        let mut bytes = 0;
         while batch.len() < BATCH_LETTERS_MAX
             && bytes < BATCH_BYTES_MAX
             && let Some(found) = records.next().await?
@@ -123,7 +124,8 @@ impl<'a> Pass<'a> {
     }
 
     async fn redrive(&mut self, batch: &[Read], letters: Vec<Letter>) -> Result<(), Error> {
-        let (admin, queue) = (self.change.client.admin(), self.change.queue);
+        let admin = self.change.client.admin();
+        let queue = self.change.queue;
         let action = if self.change.discards() { Action::Discard } else { Action::Retry };
         let (mut redrive, mut step) = Redrive::begin(action, letters);
         let mut settled = Ok(());

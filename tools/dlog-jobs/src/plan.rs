@@ -56,7 +56,8 @@ impl FromStr for Plan {
     fn from_str(text: &str) -> Result<Plan, Self::Err> {
         let range = |text: &str| {
             let [topic_id, partition, first, end] = Vec::from_iter(text.splitn(4, ':'))[..] else { return None };
-            let (topic_id, partition) = (topic_id.parse().ok()?, partition.parse().ok()?);
+            let topic_id = topic_id.parse().ok()?;
+            let partition = partition.parse().ok()?;
             Some(JobRange {
                 topic_id,
                 partition,

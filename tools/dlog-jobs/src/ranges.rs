@@ -33,7 +33,9 @@ impl Offsets {
 
     /// The parts of a range that are in the set, and the others.
     pub fn divide(&self, jobs: &JobRange) -> [Vec<JobRange>; 2] {
-        let (mut inside, mut outside, mut next) = (Vec::new(), Vec::new(), jobs.first);
+        let mut inside = Vec::new();
+        let mut outside = Vec::new();
+        let mut next = jobs.first;
         if let Some(ranges) = self.0.get(&jobs.topic) {
             let before = ranges.range((jobs.partition, 0)..(jobs.partition, jobs.first)).next_back();
             for ((_, first), end) in

@@ -69,7 +69,8 @@ impl Known {
 
     /// Leaves only the jobs that have died for this reason. Says what it has left out without knowing.
     pub fn keep_reason(&mut self, reason: &str) -> Option<String> {
-        let (without, has_unread) = (self.reasons().without, !self.unread.is_empty());
+        let without = self.reasons().without;
+        let has_unread = !self.unread.is_empty();
         // A table shows a reason with its control characters escaped.
         let has_it = |death: &Death| death.reason == reason || escape(&death.reason) == reason;
         let of_reason = self.matched().with_death.into_iter().filter(|(_, death)| has_it(death));
@@ -90,7 +91,9 @@ impl Known {
 
     fn matched(&self) -> Matched<'_> {
         let key = |jobs: &JobRange, offset: u64| (jobs.topic_id, jobs.partition, offset);
-        let (mut left, mut with_death, mut others) = (BTreeMap::new(), Vec::new(), Vec::new());
+        let mut left = BTreeMap::new();
+        let mut with_death = Vec::new();
+        let mut others = Vec::new();
         for found in self.neighbours() {
             others.extend(left.insert(key(&found.jobs, found.jobs.first), found));
         }

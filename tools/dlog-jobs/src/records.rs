@@ -56,7 +56,9 @@ impl Records {
             }
             if *count == 0 {
                 self.reading = None;
-            } else if let Some(found) = found.filter(|_| self.ranges[0].first <= offset) {
+            } else if let Some(found) = found
+                && self.ranges[0].first <= offset
+            {
                 let covered = part(&self.ranges[0], self.ranges[0].first..offset + 1);
                 self.ranges[0].first = offset + 1;
                 return Ok(Some(Found { covered, record: found.record }));

@@ -76,7 +76,8 @@ pub struct Redrive {
 impl Redrive {
     /// The letters of one partition are in the order of their offsets.
     pub fn begin(action: Action, batch: Vec<Letter>) -> (Redrive, Step) {
-        let (mut letters, mut claims) = (Vec::new(), Vec::new());
+        let mut letters = Vec::new();
+        let mut claims = Vec::new();
         for Letter { covered, is_own, job } in batch {
             assert!(covered.first < covered.end, "a letter has an offset");
             if is_own {

@@ -51,10 +51,12 @@ impl Known {
         self.jobs = admin.list_jobs(&self.queue, JobState::Delayed).await?.jobs;
         for partitions in queue.partitions.chunk_by(|one, next| one.topic == next.topic) {
             let topic = &partitions[0].topic;
-            let (topic_id, ends) = (admin.topic_id(topic).await?.0, admin.offsets(topic, &[], OffsetsQuery::default()));
+            let topic_id = admin.topic_id(topic).await?.0;
+            let ends = admin.offsets(topic, &[], OffsetsQuery::default());
             for end in ends.await? {
                 let own = partitions.iter().find(|one| one.partition == end.partition);
-                let (partition, first) = (end.partition, own.map_or(0, |one| one.next.0).max(end.log_start));
+                let partition = end.partition;
+                let first = own.map_or(0, |one| one.next.0).max(end.log_start);
                 let end = end.high_watermark.max(first);
                 ready.push(JobRange { topic: topic.clone(), topic_id, partition, first, end, ..JobRange::default() });
             }
@@ -73,7 +75,9 @@ impl Known {
     /// Returns how many offsets it has not read.
     async fn search(&mut self, client: &Client, ready: Vec<JobRange>) -> Result<u64, Error> {
         let all: u64 = ready.iter().map(length).sum();
-        let (mut records, mut offsets, mut bytes) = (Records::with_isolation_of(client, ready), 0, 0);
+        let mut records = Records::with_isolation_of(client, ready);
+        let mut offsets = 0;
+        let mut bytes = 0;
         while let Some(found) = records.next().await? {
             if offsets >= JOBS_MAX || bytes >= BYTES_MAX {
                 return Ok(all - offsets);

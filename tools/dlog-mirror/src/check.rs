@@ -101,7 +101,9 @@ fn of_settings(topic: &Topic, options: &Options) -> Vec<Finding> {
     let too_large = value("max.message.bytes")
         .and_then(|bytes| bytes.parse::<usize>().ok())
         .filter(|bytes| *bytes > BATCH_BYTES_MAX);
-    if let Some(bytes) = too_large.filter(|_| !options.config.contains_key("max.batch.bytes")) {
+    if let Some(bytes) = too_large
+        && !options.config.contains_key("max.batch.bytes")
+    {
         let [theirs, ours] = units::show_bytes_distinct([bytes as u64, BATCH_BYTES_MAX as u64]);
         let detail =
             format!("topic {name} takes records of {theirs} (max.message.bytes={bytes}), and dlog none above {ours}");

@@ -300,7 +300,10 @@ impl Topic {
 
     /// Where a partition ended when it was promoted. One that the source has added since was empty.
     pub fn promoted_end(&self, partition: usize) -> Option<u64> {
-        let ends = &self.notes.as_ref().filter(|_| !self.is_active())?.ends;
+        if self.is_active() {
+            return None;
+        }
+        let ends = &self.notes.as_ref()?.ends;
         (!ends.is_empty()).then(|| ends.get(partition).copied().unwrap_or(0))
     }
 
@@ -350,7 +353,7 @@ impl Topic {
 
     /// The partitions of dlog's topic.
     pub fn targets(&self) -> impl Iterator<Item = CopyTarget> {
-        let source = self.mirrors().filter(|_| self.is_active()).unwrap_or_default();
+        let source = if self.is_active() { self.mirrors().unwrap_or_default() } else { "" };
         let all = self.copy.iter().flat_map(|copy| (0..copy.partitions as u32).map(|number| (copy.id, number)));
         all.map(|(id, partition)| CopyTarget {
             topic: self.name.clone(),

@@ -178,13 +178,15 @@ impl Follower {
     async fn note_ages(&mut self) -> anyhow::Result<()> {
         let is_due = self.noted_at.is_none_or(|at| at.elapsed() >= NOTE_INTERVAL);
         let mut notes = Vec::new();
-        for topic in self.facts.topics.iter().filter(|_| self.facts.now_ms.is_some()) {
-            let is_first = topic.own_notes().is_none_or(|notes| notes.current_ms == 0);
-            let current_at =
-                self.jobs.get_mut(&key(topic)).and_then(|job| job.current_at.take_if(|_| is_due || is_first));
-            notes.extend(
-                current_at.map(|at| CopyNote { age_ms: Some(at.elapsed().as_millis() as u64), ..topic.note() }),
-            );
+        if self.facts.now_ms.is_some() {
+            for topic in self.facts.topics.iter() {
+                let is_first = topic.own_notes().is_none_or(|notes| notes.current_ms == 0);
+                let current_at =
+                    self.jobs.get_mut(&key(topic)).and_then(|job| job.current_at.take_if(|_| is_due || is_first));
+                notes.extend(
+                    current_at.map(|at| CopyNote { age_ms: Some(at.elapsed().as_millis() as u64), ..topic.note() }),
+                );
+            }
         }
         if is_due && !notes.is_empty() {
             self.noted_at = Some(Instant::now());

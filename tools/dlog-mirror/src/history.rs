@@ -48,7 +48,8 @@ impl Mirror {
         if lacking.start == 0 || !RecoveryGaps::may_end_in(&lacking) {
             return Ok(());
         }
-        let (metadata, key) = (self.source.metadata(since).await?, format!("{CONFIG_PREFIX}{}", target.partition));
+        let metadata = self.source.metadata(since).await?;
+        let key = format!("{CONFIG_PREFIX}{}", target.partition);
         let mut found = self.source.settings(&metadata, &[&target.topic], &[&key]).await?;
         let found = found.remove(&target.topic).context("the source hasn't told the topic's settings")??;
         match found.first().and_then(|gaps| RecoveryGaps::parse(&gaps.value).lost_before(lacking.start)) {
@@ -72,7 +73,8 @@ impl Tail {
         let query = OffsetsQuery { last_records: Some(1), ..OffsetsQuery::default() };
         let marks = mirror.client.admin().offsets(&target.topic, &[target.partition], query).await?;
         let marks = marks.first().context("dlog hasn't told the partition's offsets")?;
-        let (from, end) = (marks.last_records_offset.unwrap_or(marks.log_start), marks.high_watermark);
+        let from = marks.last_records_offset.unwrap_or(marks.log_start);
+        let end = marks.high_watermark;
         let mut stream = mirror.read_copy(target, from..end)?;
         let mut last = None;
         while last.is_none()

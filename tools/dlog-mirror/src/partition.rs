@@ -273,9 +273,10 @@ impl Partition {
         }
         if self.rules.goal == Goal::Forever {
             let what = format!("{} of {}", offsets(&range), self.name());
-            let why = match is_skipped {
-                true => format!("dlog can't take {what}"),
-                false => format!("the source has deleted {what} before they were copied"),
+            let why = if is_skipped {
+                format!("dlog can't take {what}")
+            } else {
+                format!("the source has deleted {what} before they were copied")
             };
             mirror.progress.warn("records are lost", why);
         } else if !self.found().losses.contains(&loss) {

@@ -67,7 +67,8 @@ impl Progress {
 
     /// Shows the line while `work` runs. `done` says what happens to the bytes.
     pub async fn shown<T>(&self, done: &str, work: impl Future<Output = T>) -> T {
-        let (mut work, mut before) = (Box::pin(work), 0);
+        let mut work = Box::pin(work);
+        let mut before = 0;
         loop {
             if let Ok(result) = tokio::time::timeout(Duration::from_secs(1), &mut work).await {
                 self.line.finish_and_clear();

@@ -58,7 +58,7 @@ impl<'a> Reader<'a> {
 
     /// Asks anew for each large fetch, since the copy's limit follows the source's.
     async fn class_for(&self, fetched_bytes: usize) -> anyhow::Result<SizeClass> {
-        let topic = self.copies_to.as_deref().filter(|_| SizeClass::of(fetched_bytes) == SizeClass::Large);
+        let topic = if SizeClass::of(fetched_bytes) == SizeClass::Large { self.copies_to.as_deref() } else { None };
         let Some(topic) = topic else { return Ok(SizeClass::Large) };
         let metadata = self.mirror.client.admin().metadata(&[topic], false).await?;
         let limit = metadata.topics.first().map(|topic| topic.max_batch_bytes).filter(|bytes| *bytes > 0);
@@ -109,7 +109,8 @@ fn hash(value: impl Hash) -> u64 {
 
 /// The digests of a batch's records. Those that can't be decoded get the hash of the batch's body.
 pub fn digests((header, batch): &(BatchHeader, Bytes)) -> Vec<Digest> {
-    let (mut records, mut body) = (decode_records(batch).into_iter().flatten().flatten(), None);
+    let mut records = decode_records(batch).into_iter().flatten().flatten();
+    let mut body = None;
     let digest = |offset| match records.next().map(|found| found.record) {
         Some(record) => {
             let headers = Vec::from_iter(record.headers.iter().map(|header| (&header.key, &header.value)));

@@ -21,9 +21,10 @@ impl Pattern {
     /// # Errors
     /// If it has a `*` elsewhere.
     pub fn parse(text: &str) -> Result<Pattern, String> {
-        match text == ".*" || text.strip_suffix('*').unwrap_or(text).contains('*') {
-            true => Err("write a name, or a prefix and one * at the end; it is no regular expression".into()),
-            false => Ok(Pattern(text.to_owned())),
+        if text == ".*" || text.strip_suffix('*').unwrap_or(text).contains('*') {
+            Err("write a name, or a prefix and one * at the end; it is no regular expression".into())
+        } else {
+            Ok(Pattern(text.to_owned()))
         }
     }
 

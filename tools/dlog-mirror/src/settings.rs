@@ -87,7 +87,8 @@ fn notes(settings: &[SourceSetting], wanted: &Config, is_chosen: impl Fn(&str) -
     let mut values = BTreeMap::from_iter(of_brokers.iter().map(|(name, value)| (name.as_str(), value.as_str())));
     let keys = inherited::keys_text(&values.keys().copied().collect());
     values.extend(inherited::values(value_of(inherited::VALUES)));
-    let (values, protected) = (inherited::values_text(&values), value_of(PROTECTED).to_owned());
+    let values = inherited::values_text(&values);
+    let protected = value_of(PROTECTED).to_owned();
     let all = [(inherited::KEYS, keys), (inherited::VALUES, values), (copy::PROTECTED, protected)];
     all.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }
@@ -108,7 +109,10 @@ impl Topic {
 
     /// The names in `mirror.own`; `None` if the topic doesn't record what an operator has chosen.
     pub fn own_settings(&self) -> Option<BTreeSet<&str>> {
-        self.copy.as_ref().filter(|_| self.is_active())?.config.get(copy::OWN).map(|names| copy::own_names(names))
+        if !self.is_active() {
+            return None;
+        }
+        self.copy.as_ref()?.config.get(copy::OWN).map(|names| copy::own_names(names))
     }
 
     /// Whether `--config` or an operator decides when the copy's records go, and not the source.

@@ -122,7 +122,8 @@ pub(super) async fn source_groups(
     // A share group without starts still has its settings.
     all.retain(|group| group.queue.is_some() || !group.source.as_ref().is_ok_and(Vec::is_empty));
     let unmatched = selection.groups.iter().filter(|pattern| !all.iter().any(|group| pattern.matches(&group.name)));
-    let unmatched = unmatched.filter(|_| failures.is_empty()).map(|pattern| pattern.as_str().to_owned()).collect();
+    let unmatched =
+        if failures.is_empty() { unmatched.map(|pattern| pattern.as_str().to_owned()).collect() } else { Vec::new() };
     Groups {
         all,
         failures: failures.iter().map(ToString::to_string).collect(),
@@ -142,7 +143,8 @@ fn group_of(facts: &Facts, name: String, kafka::Group { has_members, is_streams,
         },
         Err(error) => (Err(error.to_string()), None),
     };
-    let (copy, failure) = (Ok(GroupCopy::default()), None);
+    let copy = Ok(GroupCopy::default());
+    let failure = None;
     Group { name, has_members_at_source: has_members, has_open_transaction, is_streams, source, queue, copy, failure }
 }
 
@@ -253,16 +255,17 @@ impl Mirror {
         let name = group.name.as_str();
         anyhow::ensure!(!name.is_empty(), NAMELESS);
         let admin = self.client.admin();
-        let described = match keeps_notes {
-            true => admin.describe_copied(name).await.map(|group| {
+        let described = if keeps_notes {
+            admin.describe_copied(name).await.map(|group| {
                 (
                     group.has_members,
                     Vec::from_iter(group.positions.into_iter().map(|at| (at.position, at.copied_offset))),
                 )
-            }),
-            false => admin.describe_group(name).await.map(|group| {
+            })
+        } else {
+            admin.describe_group(name).await.map(|group| {
                 (!group.members.is_empty(), Vec::from_iter(group.positions.into_iter().map(|lag| (lag.position, None))))
-            }),
+            })
         };
         let (has_members, positions) = match described {
             Err(error) if error.code() == ErrorCode::UnknownGroup => Default::default(),

@@ -92,7 +92,8 @@ async fn verify(
     mut comparison: Comparison,
     mut since: Instant,
 ) -> anyhow::Result<(u32, Comparison)> {
-    let (mut retries, mut passes) = (Retries::new(PAUSES), 0);
+    let mut retries = Retries::new(PAUSES);
+    let mut passes = 0;
     // What has replaced a record may lie behind the ends that the first pass saw.
     while passes == 0 || (passes == 1 && comparison.has_doubts()) {
         let before = comparison.next;

@@ -61,7 +61,8 @@ pub struct Place<'a> {
 impl Place<'_> {
     fn header(self, offset: Offset) -> Header {
         let cluster = self.cluster.map(|id| id.to_string()).unwrap_or_default();
-        let (topic, start) = (self.state.topic().map_or(0, |id| id.0), self.state.offsets().start);
+        let topic = self.state.topic().map_or(0, |id| id.0);
+        let start = self.state.offsets().start;
         Header {
             key: PLACE_HEADER.to_owned(),
             value: Some(format!("{cluster}/{topic}/{}/{}", start.0, offset.0).into()),
@@ -166,7 +167,8 @@ impl Place<'_> {
 pub fn floor_for_import(state: &State, id: u32) -> Result<Option<Registered>> {
     let (least, most) = SKIPPED_IDS.into_inner();
     // The floor goes further than it has to, so that the next imports needn't move it.
-    let raised = id_after(id, random().u32(2 * least..=most)).ok().filter(|_| state.highest_id() < id + least);
+    let beyond = id_after(id, random().u32(2 * least..=most)).ok();
+    let raised = if beyond.is_some() && state.highest_id() < id + least { beyond } else { None };
     let displaced = state.versions_of(FLOOR).find(|floor| floor.id == Some(id));
     if raised.is_none() && displaced.is_none() {
         return Ok(None);

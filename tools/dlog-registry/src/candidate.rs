@@ -111,7 +111,8 @@ impl Candidate {
     /// The first of the work, and its tasks after the one that prepares the candidate.
     fn batch(&mut self, state: &State, all: Vec<Work>) -> Result<(Vec<Work>, Vec<Task>)> {
         let (schema, Rules { level, policy, validates, .. }) = self.basis.insert(self.basis_in(state)?).clone();
-        let (mut work, mut bytes) = (Vec::new(), 0);
+        let mut work = Vec::new();
+        let mut bytes = 0;
         let is_import = self.imported_id(state).is_some();
         let mut tasks = vec![Task::Prepare { schema, validates: validates && self.validates, is_import }];
         for next in all.into_iter().take(BATCH_TASKS_MAX) {
@@ -136,7 +137,7 @@ impl Candidate {
 
     /// The id that it asks for, if its subject's mode allows that.
     fn imported_id(&self, state: &State) -> Option<u32> {
-        self.sent.id.filter(|_| settings::mode(state, Some(&self.subject)) == IMPORT)
+        if settings::mode(state, Some(&self.subject)) == IMPORT { self.sent.id } else { None }
     }
 
     fn note(&mut self, work: Vec<Work>, outcomes: Vec<Outcome>) -> Result<()> {
@@ -209,7 +210,9 @@ impl Candidate {
         let flaw = self.prepared.as_ref().and_then(|prepared| prepared.flaw.as_ref());
         // Earlier versions and other registries have taken more, and their producers must go on.
         let is_stored = || state.versions_of(&self.subject).any(|old| old.is_identical(&self.pinned));
-        if let Some(flaw) = flaw.filter(|_| !is_stored()) {
+        if let Some(flaw) = flaw
+            && !is_stored()
+        {
             let is_optional = self.sent.kind() == Ok(Kind::Avro);
             let hint = if is_optional { "; the config validateNewSchemas=false allows that" } else { "" };
             return Code::InvalidSchema.refuse(format!("{flaw}{hint}"));

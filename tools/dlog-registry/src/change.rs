@@ -83,7 +83,8 @@ impl Change<'_> {
         if self.last_end.replace(end) == Some(end) {
             tokio::time::sleep(STALL_PAUSE).await;
         }
-        let (reader, admin) = (self.registry.topic(), self.client.admin());
+        let reader = self.registry.topic();
+        let admin = self.client.admin();
         let appended = async {
             let described = admin.describe_topic(reader.name()).await?;
             if described.id != topic.0 {

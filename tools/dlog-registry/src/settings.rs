@@ -214,7 +214,7 @@ pub fn check_changeable(state: &State, subject: Option<&str>) -> Result<()> {
     if [READ_WRITE, IMPORT].contains(&mode) {
         return Ok(());
     }
-    let owner = subject.filter(|_| mode != OVERRIDE && own_mode(state, subject).is_some());
+    let owner = if mode != OVERRIDE && own_mode(state, subject).is_some() { subject } else { None };
     let what = owner.map_or_else(|| "the registry".to_owned(), |subject| format!("subject {subject}"));
     let command = dlog_core::text::command("dlog schema config", owner.as_slice(), "--mode READWRITE");
     Code::NotPermitted.refuse(format!("{what} is in the mode {mode}\nnext: `{command}` allows changes"))
@@ -233,7 +233,11 @@ pub fn set_mode(state: &State, subject: Option<&str>, new: &str, is_forced: bool
     }
     let mut live =
         state.versions().filter(|it| !it.is_deleted() && (subject.is_none() || it.subject.as_deref() == subject));
-    if let Some(version) = live.next().filter(|_| new == IMPORT && !is_forced && mode(state, subject) != IMPORT) {
+    if let Some(version) = live.next()
+        && new == IMPORT
+        && !is_forced
+        && mode(state, subject) != IMPORT
+    {
         let name = subject::name_of(version);
         return Code::NotPermitted.refuse(format!(
             "an import could collide with existing schemas, such as {name}\nnext: give force=true or --force"

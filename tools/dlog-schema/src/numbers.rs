@@ -110,7 +110,8 @@ pub fn scale_of(text: &str) -> i32 {
 
 /// The text of a decimal, with all digits of its scale.
 pub fn show_decimal(units: &[u8], scale: i32) -> Result<String> {
-    let (zeros, scale) = (scale.min(0).unsigned_abs(), scale.max(0) as usize);
+    let zeros = scale.min(0).unsigned_abs();
+    let scale = scale.max(0) as usize;
     // A byte holds more than two digits.
     if scale.max(2 * units.len() + zeros as usize) > DECIMAL_DIGITS_MAX {
         return Err(Error::new(format!("a decimal has more than {DECIMAL_DIGITS_MAX} digits")));

@@ -173,7 +173,8 @@ impl Protobuf {
     }
 
     pub fn type_at(&self, id: Id, path: &[String], forms: Forms) -> Option<FieldType> {
-        let (message, (name, mut rest)) = (&self.messages[id], path.split_first()?);
+        let message = &self.messages[id];
+        let (name, mut rest) = path.split_first()?;
         if message.form.shown_in(forms) != Form::Plain {
             return None;
         }

@@ -68,7 +68,7 @@ impl Schema {
             return Ok(None);
         }
         let found = avro::judge(self, false).map_err(invalid)?;
-        Ok(found.standard_text.filter(|_| found.unparsable.is_none()))
+        Ok(if found.unparsable.is_none() { found.standard_text } else { None })
     }
 
     /// The imports of a `.proto` file that are neither its references nor built in.

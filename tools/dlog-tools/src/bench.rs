@@ -221,7 +221,10 @@ fn run_load(
 }
 
 fn run_reading(args: ConsumeArgs) -> anyhow::Result<Exit> {
-    let (window, rate, node, args) = (args.window, args.rate, args.node, args.load);
+    let window = args.window;
+    let rate = args.rate;
+    let node = args.node;
+    let args = args.load;
     let reading = ReadLoad {
         topic: args.topic.as_ref().map(|topic| topic.as_str().to_string()),
         partitions: args.partitions,

@@ -119,14 +119,18 @@ pub fn run(command: CertCommand) -> anyhow::Result<Exit> {
 }
 
 fn new(args: &NewArgs) -> anyhow::Result<Exit> {
-    let (dir, nodes) = (&args.dir, parse_initial_cluster(&args.initial_cluster)?);
+    let dir = &args.dir;
+    let nodes = parse_initial_cluster(&args.initial_cluster)?;
     if let Some((name, _)) = args.host.iter().find(|(name, _)| !nodes.contains_key(name)) {
         bail!("--host names {name}, which is not in --initial-cluster");
     }
     Folder::create(dir, &nodes, &args.host)?;
-    let (shown, first) = (dir.display(), nodes.keys().next().context("there is a node")?);
-    let (count, nodes) = (nodes.len(), if nodes.len() == 1 { "node" } else { "nodes" });
-    let (serve, login) = (serve_command(&dir.join(first)), format!("{shown}/{FIRST_ADMIN}.login"));
+    let shown = dir.display();
+    let first = nodes.keys().next().context("there is a node")?;
+    let count = nodes.len();
+    let nodes = if nodes.len() == 1 { "node" } else { "nodes" };
+    let serve = serve_command(&dir.join(first));
+    let login = format!("{shown}/{FIRST_ADMIN}.login");
     let login = text::quote(&login);
     out::note(format!(
         "created a CA and certificates for {count} {nodes} in {shown}\n\

@@ -121,10 +121,8 @@ async fn status(args: StatusArgs) -> anyhow::Result<Exit> {
 }
 
 async fn health(args: HealthArgs) -> anyhow::Result<Exit> {
-    let health = match args.wait {
-        true => wait_for_health(&args.client).await?,
-        false => ask(&args.client, args.client.timeout()).await?,
-    };
+    let health =
+        if args.wait { wait_for_health(&args.client).await? } else { ask(&args.client, args.client.timeout()).await? };
     if args.output.is_json() {
         out::json(&show::cluster::health_json(&health))?;
     } else if args.verbose {
@@ -148,7 +146,8 @@ async fn warn_of_unreachable(health: &HealthResponse) {
         tries.spawn(async move {
             let connected = tokio::time::timeout(CONNECT_TIMEOUT, dlog_protocol::names::connect(&node.address)).await;
             if let Err(why) = connected.unwrap_or_else(|_| Err(std::io::ErrorKind::TimedOut.into())) {
-                let (name, address) = (escape(&node.name), escape(&node.address));
+                let name = escape(&node.name);
+                let address = escape(&node.address);
                 out::note(format!("warning: clients on this machine can't connect to {name} at {address}: {why}"));
             }
         });
@@ -168,7 +167,8 @@ async fn wait_for_health(args: &ClientArgs) -> anyhow::Result<HealthResponse> {
     // Fail at once on a bad login file, because waiting can't fix it.
     args.login()?;
     let is_refused = |error| [ErrorCode::Unauthenticated, ErrorCode::PermissionDenied].map(Some).contains(&error);
-    let (mut last_printed, mut previous) = (String::new(), None);
+    let mut last_printed = String::new();
+    let mut previous = None;
     loop {
         let left = deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
         // A new client each time, because the set of running nodes may have changed completely.

@@ -64,7 +64,8 @@ async fn serve(args: ConsoleArgs) -> anyhow::Result<Exit> {
     let taken = || format!("can't listen on 127.0.0.1:{}; `dlog console --port 0` chooses a free port", args.port);
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, args.port)).await.with_context(taken)?;
     // Other users of this machine reach the port too, and must not get this login's permissions.
-    let (address, secret) = (listener.local_addr()?, Token::draw());
+    let address = listener.local_addr()?;
+    let secret = Token::draw();
     let gateway = Arc::new(Gateway::of_client(args.client.connect().await?, address.port(), registry).await?);
     let authenticator: Arc<dyn Authenticator> = Arc::new(Secret(secret.hash()));
     // Browsers don't send the fragment after `#`, so the secret appears in no log.

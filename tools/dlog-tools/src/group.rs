@@ -112,10 +112,12 @@ async fn list(args: ShowArgs, kind: Kind) -> anyhow::Result<Exit> {
     let groups = client.admin().list_groups().await.with_context(|| format!("can't list the {}s", kind.word()))?;
     let mut groups = dlog_jobs::without_bookkeeping(&client.admin(), groups).await;
     groups.retain(|group| kind == Kind::Any || group.kind == dlog_core::queue::KIND);
-    let (mut json, mut rows) = (show::group::list_json(&groups), show::group::list_rows(&groups));
+    let mut json = show::group::list_json(&groups);
+    let mut rows = show::group::list_rows(&groups);
     let mut headings = show::group::LIST_HEADINGS.to_vec();
     if kind == Kind::Queue {
-        let (admin, state) = (client.admin(), headings.iter().position(|it| *it == "STATE").unwrap_or_default());
+        let admin = client.admin();
+        let state = headings.iter().position(|it| *it == "STATE").unwrap_or_default();
         let described = futures_util::future::join_all(groups.iter().map(|it| admin.describe_queue(&it.group))).await;
         headings.push("DEAD");
         for (index, queue) in described.into_iter().enumerate() {

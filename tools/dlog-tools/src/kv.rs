@@ -138,7 +138,8 @@ fn bytes(check: fn(&[u8]) -> Result<(), String>) -> impl TypedValueParser<Value 
 
 impl TableArgs {
     async fn open(&self) -> anyhow::Result<Table> {
-        let (client, name) = (self.client.connect().await?, self.name.as_str());
+        let client = self.client.connect().await?;
+        let name = self.name.as_str();
         let table = client.table(name).await;
         if table.as_ref().is_err_and(|error| error.code() == dlog_client::ErrorCode::UnknownTopic) {
             // The usual advice would create a topic that is no table.
@@ -170,7 +171,8 @@ pub fn run(command: KvCommand) -> anyhow::Result<Exit> {
 }
 
 fn standard_input() -> anyhow::Result<Bytes> {
-    let (mut value, max) = (Vec::new(), RECORD_VALUE_BYTES_MAX as u64);
+    let mut value = Vec::new();
+    let max = RECORD_VALUE_BYTES_MAX as u64;
     if std::io::stdin().is_terminal() {
         out::note("reading the value from the terminal; Ctrl-D ends it");
     }
@@ -183,7 +185,8 @@ fn write(args: WriteArgs, value: Option<Bytes>, if_absent: bool) -> anyhow::Resu
     let revision = args.if_revision.map(|revision| If::Revision(Offset(revision)));
     let condition = revision.or(args.if_exists.then_some(If::Exists)).or(if_absent.then_some(If::Absent));
     runtime::run_change("`dlog kv get`", async {
-        let (table, key) = (args.table.open().await?, args.key);
+        let table = args.table.open().await?;
+        let key = args.key;
         let result = table.change(key.clone(), value, condition).await.context("can't write the key")?;
         let printed = match (result, args.table.output.is_json()) {
             (Ok(revision), true) => out::json(&KeyWrittenJson::new(&table, key, revision)),
@@ -222,9 +225,10 @@ async fn list_tables(args: ListArgs) -> anyhow::Result<Exit> {
     }
     let topics = args.client.connect().await?.admin().list_partitions(None).await.context("can't list the tables")?;
     for table in topics.iter().filter(|topic| topic::tables::partitioner(&topic.config).is_some()) {
-        match args.output.is_json() {
-            true => out::json(&serde_json::json!({ "table": table.name }))?,
-            false => out::line(&table.name)?,
+        if args.output.is_json() {
+            out::json(&serde_json::json!({ "table": table.name }))?
+        } else {
+            out::line(&table.name)?
         }
     }
     Ok(Exit::Done)
@@ -254,7 +258,8 @@ async fn list(args: ListArgs) -> anyhow::Result<Exit> {
 }
 
 async fn watch(args: WatchArgs) -> anyhow::Result<Exit> {
-    let (table, mut left) = (args.table.open().await?, args.count.unwrap_or(u64::MAX));
+    let table = args.table.open().await?;
+    let mut left = args.count.unwrap_or(u64::MAX);
     let mut watch = table.watch(args.prefix.unwrap_or_default(), args.from).await.context("can't watch the table")?;
     while left > 0 {
         let event = watch.next().await.context("the watch has ended")?;

@@ -96,11 +96,10 @@ async fn promote(args: PromoteArgs) -> anyhow::Result<Exit> {
         // The refusal matters more than a closed pipe.
         let _ = report::print(args.source.output, &report);
         report::tell(&report.verdict.findings, |finding| Some(obstacles.contains(&finding)));
-        let next = match obstacles.iter().any(|finding| finding.code == GROWING) {
-            true => "stop the source's producers, or choose other topics with --topic",
-            false => {
-                "remove these causes, choose other topics with --topic, or give up what is listed with --accept-loss"
-            }
+        let next = if obstacles.iter().any(|finding| finding.code == GROWING) {
+            "stop the source's producers, or choose other topics with --topic"
+        } else {
+            "remove these causes, choose other topics with --topic, or give up what is listed with --accept-loss"
         };
         return Err(ExitError { exit: Exit::Unsafe, message: format!("nothing was promoted\nnext: {next}") }.into());
     }

@@ -50,12 +50,14 @@ pub fn run(args: OffsetsArgs) -> anyhow::Result<Exit> {
         });
         let exit = exit.await?;
         let several = args.topics.len() > 1;
-        match args.output.is_json() {
-            _ if found.is_empty() && !several => {}
-            true => out::json(
-                &found.iter().map(|(topic, offsets)| offsets_json(topic, offsets, several)).collect::<Value>(),
-            )?,
-            false => print_table(&found, several, args.at.is_some())?,
+        if !found.is_empty() || several {
+            if args.output.is_json() {
+                out::json(
+                    &found.iter().map(|(topic, offsets)| offsets_json(topic, offsets, several)).collect::<Value>(),
+                )?;
+            } else {
+                print_table(&found, several, args.at.is_some())?;
+            }
         }
         Ok(exit)
     })

@@ -18,9 +18,10 @@ pub fn run(args: ShowArgs) -> anyhow::Result<Exit> {
         let client = args.client.connect().await?;
         let placement = client.admin().placement().await.context("can't get the placement")?;
         let racks = RacksJson::new(&Layout::ask(&client.admin()).await.context("can't get the racks")?);
-        match args.output.is_json() {
-            true => out::json(&to_json(&placement, &racks))?,
-            false => out::print(&(text(&placement) + &racks.text()))?,
+        if args.output.is_json() {
+            out::json(&to_json(&placement, &racks))?;
+        } else {
+            out::print(&(text(&placement) + &racks.text()))?;
         }
         Ok(Exit::Done)
     })

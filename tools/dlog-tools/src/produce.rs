@@ -256,7 +256,8 @@ impl ProduceArgs {
         encryption: Option<Encryption>,
         registry: Option<&Arc<Registry>>,
     ) -> anyhow::Result<(Client, Target, Option<TransactionalProducer>, Option<Arc<Encoding>>)> {
-        let (client, topic) = (self.client.connect().await?, self.topic.as_str().to_string());
+        let client = self.client.connect().await?;
+        let topic = self.topic.as_str().to_string();
         let encoding = self.encode.open(registry, (&client, &topic), &self.client).await?;
         let is_encoded = self.options().codec != Codec::None || encryption.is_some();
         let limit = Limit::find(&client, &topic, is_encoded).await;
@@ -296,9 +297,10 @@ impl ProduceArgs {
             let path = &self.files[file];
             if let Some(InputError::Encoded { what }) = error.downcast_ref() {
                 let (_, decode) = what.facts();
-                let decode = match is_stdin(path) {
-                    true => format!("… | {}", what.filter()),
-                    false => format!("{decode} {}", advice::shell_line(&[path.display().to_string()])),
+                let decode = if is_stdin(path) {
+                    format!("… | {}", what.filter())
+                } else {
+                    format!("{decode} {}", advice::shell_line(&[path.display().to_string()]))
                 };
                 error = ExitError::usage(format!(
                     "{error}: use `{decode} | {}` to decode it, or --any-bytes to send it unchanged",
@@ -348,8 +350,12 @@ pub fn run(args: ProduceArgs) -> anyhow::Result<Exit> {
         };
         let (input, read) = Counted::new(input);
         // A progress bar would garble the output of -v.
-        let progress = size.filter(|_| !args.verbose).map_or_else(Progress::none, Progress::new);
-        let (began, starts) = (Instant::now(), FileStarts::default());
+        let progress = match size {
+            Some(size) if !args.verbose => Progress::new(size),
+            _ => Progress::none(),
+        };
+        let began = Instant::now();
+        let starts = FileStarts::default();
         let start = || {
             let (pipeline, task) = Pipeline::start(to, args.plan(starts.clone(), encoding), input);
             (pipeline.run(args.verbose, ReadProgress { progress, read }), task)
@@ -366,8 +372,10 @@ pub fn run(args: ProduceArgs) -> anyhow::Result<Exit> {
                 (counting.await, None)
             }
             Some(mut producer) => {
-                let (id, interrupts) = (producer.id().to_owned(), Interrupts::listen()?);
-                let ((counting, task), mut open) = (start(), producer.begin());
+                let id = producer.id().to_owned();
+                let interrupts = Interrupts::listen()?;
+                let (counting, task) = start();
+                let mut open = producer.begin();
                 let (mut ended, ()) = tokio::join!(counting, task.run(&mut open));
                 let transaction = transaction::end(id, open, interrupts, (&mut ended, &args.asked())).await;
                 (ended, Some(transaction))

@@ -65,11 +65,13 @@ impl Queues {
     pub fn of_trim(&self, topic: &str, cuts: &BTreeMap<u32, Range<u64>>) -> Vec<String> {
         let unfinished = self.warnings(topic, |queue| {
             let lost = queue.partitions.iter().filter(|one| one.topic == topic).filter_map(|one| {
-                let (cut, jobs) = (cuts.get(&one.partition)?, one.jobs);
+                let cut = cuts.get(&one.partition)?;
+                let jobs = one.jobs;
                 let unfinished = jobs.ready.map_or(u64::MAX, |ready| ready + jobs.locked + jobs.delayed + jobs.dying);
                 Some(cut.end.saturating_sub(cut.start.max(one.start.0)).min(unfinished))
             });
-            let (name, lost) = (escape(&queue.queue), lost.sum::<u64>());
+            let name = escape(&queue.queue);
+            let lost = lost.sum::<u64>();
             (lost > 0)
                 .then(|| format!("warning: queue {name} loses up to {lost} unfinished jobs; --finished keeps them"))
         });
@@ -267,7 +269,8 @@ pub async fn waiting_letters(client: &Client, queue: &str, topic: &str) -> Resul
     // The letters of dying jobs are needed too.
     known.unread.append(&mut known.empty_tails);
     let is_whole = known.hidden == 0;
-    let (mut all, mut letters) = (Jobs::open(client, known).await, Vec::new());
+    let mut all = Jobs::open(client, known).await;
+    let mut letters = Vec::new();
     while let Some(job) = all.next().await? {
         letters.extend(job.letter.filter(|it| it.topic == topic).map(|it| (it.partition, it.first)));
     }

@@ -72,9 +72,10 @@ pub(super) fn open(registry: &std::sync::Arc<Registry>, client: &Client, patienc
 
 async fn list(args: SchemaArgs) -> anyhow::Result<Exit> {
     let subjects = Session::open(&args).await?.schemas.subjects().await?;
-    match args.output.is_json() {
-        true => out::json(&json!({"subjects": subjects}))?,
-        false => subjects.iter().try_for_each(|subject| out::line(&dlog_core::text::escape(subject)))?,
+    if args.output.is_json() {
+        out::json(&json!({"subjects": subjects}))?;
+    } else {
+        subjects.iter().try_for_each(|subject| out::line(&dlog_core::text::escape(subject)))?;
     }
     Ok(Exit::Done)
 }

@@ -58,23 +58,25 @@ async fn check(args: ShowArgs) -> anyhow::Result<Exit> {
         !nodes.is_empty(),
         "the cluster is still forming, so no node was checked; see `dlog cluster health`"
     );
-    match args.output.is_json() {
-        true => out::json(&Vec::from_iter(nodes.iter().map(CheckJson::new)))?,
-        false => out::print(&show::check_text(&nodes))?,
+    if args.output.is_json() {
+        out::json(&Vec::from_iter(nodes.iter().map(CheckJson::new)))?;
+    } else {
+        out::print(&show::check_text(&nodes))?;
     }
     Ok(if nodes.iter().all(|node| node.error.is_none()) { Exit::Done } else { Exit::Unhealthy })
 }
 
 async fn status(StatusArgs { topic, show: args }: StatusArgs) -> anyhow::Result<Exit> {
-    let (admin, topic) = (args.client.connect().await?.admin(), topic.as_ref().map(TopicName::as_str));
+    let admin = args.client.connect().await?.admin();
+    let topic = topic.as_ref().map(TopicName::as_str);
     let found = similar::explain(&admin, topic.unwrap_or_default(), admin.describe_tier(topic).await).await;
     let partitions = found.context("can't get the status of tiered partitions")?;
-    match args.output.is_json() {
-        true => out::json(&Vec::from_iter(partitions.iter().map(TierJson::new)))?,
-        false if partitions.is_empty() => {
-            out::note("nothing is tiered; the topic setting remote.storage.enable=true turns tiering on");
-        }
-        false => out::print(&show::status_text(&partitions))?,
+    if args.output.is_json() {
+        out::json(&Vec::from_iter(partitions.iter().map(TierJson::new)))?;
+    } else if partitions.is_empty() {
+        out::note("nothing is tiered; the topic setting remote.storage.enable=true turns tiering on");
+    } else {
+        out::print(&show::status_text(&partitions))?;
     }
     Ok(tell_unknown(&partitions))
 }
@@ -102,9 +104,10 @@ async fn reset(args: ResetArgs) -> anyhow::Result<Exit> {
         out::note("nothing was changed: the nodes have the cluster's store already, or no topic needs one");
         return Ok(Exit::Done);
     }
-    out::note(match args.dry_run {
-        true => "nothing was changed; a reset would accept the store",
-        false => "the store is accepted; the leaders upload what they still have",
+    out::note(if args.dry_run {
+        "nothing was changed; a reset would accept the store"
+    } else {
+        "the store is accepted; the leaders upload what they still have"
     });
     let partitions = admin.describe_tier(None).await.context("can't get the status of tiered partitions")?;
     tell_unknown(&partitions);

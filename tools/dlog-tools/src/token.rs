@@ -88,7 +88,9 @@ fn millis(duration: Duration) -> u64 {
 
 /// Adds a new token to a change, makes the change, and saves the login.
 pub(super) async fn create(args: &CreateArgs, mut change: ChangeAccessRequest) -> anyhow::Result<Exit> {
-    let (user, token, client) = (&args.user, Token::draw(), &args.change.client);
+    let user = &args.user;
+    let token = Token::draw();
+    let client = &args.change.client;
     let own = client
         .login()?
         .context("only admins can create logins: use --login with an admin login, as created by `dlog cert new`")?;
@@ -151,8 +153,8 @@ pub(super) fn tokens_text<'a>(tokens: impl IntoIterator<Item = &'a TokenDescript
     let row = |token: &TokenDescription| {
         let used =
             token.last_use.as_ref().map(|used| format!("{} from {}", units::show_time(used.at_ms), used.address));
-        let (made, expires) =
-            (units::show_time(token.made_ms), token.expires_ms.map_or("never".to_owned(), units::show_time));
+        let made = units::show_time(token.made_ms);
+        let expires = token.expires_ms.map_or("never".to_owned(), units::show_time);
         vec![token.id.clone(), token.user.clone(), made, expires, cell(&used.unwrap_or_default()), token.note.clone()]
     };
     table::render(

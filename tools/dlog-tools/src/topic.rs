@@ -156,8 +156,10 @@ async fn create(args: CreateArgs) -> anyhow::Result<Exit> {
 }
 
 async fn create_one(client: &Client, topic: NewTopic) -> anyhow::Result<()> {
-    let (name, dry_run) = (topic.name.clone(), topic.dry_run);
-    let (config, may_exist) = (topic.config.clone(), topic.if_not_exists);
+    let name = topic.name.clone();
+    let dry_run = topic.dry_run;
+    let config = topic.config.clone();
+    let may_exist = topic.if_not_exists;
     let answer = client.admin().create_topic(topic).await.with_context(|| format!("can't create topic {name}"))?;
     // Only a topic that is planned has no id.
     if may_exist && !answer.created && answer.topic_id != 0 && tables::partitioner(&config).is_some() {
@@ -263,7 +265,8 @@ async fn delete_now(admin: &Admin, name: &str, dry_run: bool, warnings: Vec<Stri
     let answer = admin.delete_topic(name, dry_run).await;
     let answer = similar::explain(admin, name, answer).await.with_context(|| format!("can't delete topic {name}"))?;
     warnings.into_iter().for_each(out::note);
-    let (id, partitions) = (answer.topic_id, answer.partitions);
+    let id = answer.topic_id;
+    let partitions = answer.partitions;
     if dry_run {
         out::line(&format!("topic {name} (id {id}) with {partitions} partitions would be deleted"))?;
         out::note("nothing was changed");

@@ -73,9 +73,10 @@ pub fn run(command: TransactionCommand) -> anyhow::Result<Exit> {
 async fn list(ListArgs { all, show: args }: ListArgs) -> anyhow::Result<Exit> {
     let admin = args.client.connect().await?.admin();
     let transactions = admin.list_transactions(all).await.context("can't list the transactions")?;
-    match args.output.is_json() {
-        true => out::json(&Value::from_iter(transactions.iter().map(show::json)))?,
-        false => table::print(&show::LIST_HEADINGS, &Vec::from_iter(transactions.iter().map(show::list_row)))?,
+    if args.output.is_json() {
+        out::json(&Value::from_iter(transactions.iter().map(show::json)))?;
+    } else {
+        table::print(&show::LIST_HEADINGS, &Vec::from_iter(transactions.iter().map(show::list_row)))?;
     }
     Ok(Exit::Done)
 }
@@ -83,15 +84,17 @@ async fn list(ListArgs { all, show: args }: ListArgs) -> anyhow::Result<Exit> {
 async fn describe(DescribeArgs { id, show: args }: DescribeArgs) -> anyhow::Result<Exit> {
     let admin = args.client.connect().await?.admin();
     let transaction = admin.describe_transaction(&id).await.map_err(|error| explain(error, "describe", &id))?;
-    match args.output.is_json() {
-        true => out::json(&show::json(&transaction))?,
-        false => out::print(&show::describe_text(&transaction))?,
+    if args.output.is_json() {
+        out::json(&show::json(&transaction))?;
+    } else {
+        out::print(&show::describe_text(&transaction))?;
     }
     Ok(Exit::Done)
 }
 
 async fn abort(args: AbortArgs) -> anyhow::Result<Exit> {
-    let (id, shown) = (&args.id, escape(&args.id));
+    let id = &args.id;
+    let shown = escape(&args.id);
     let admin = args.client.connect().await?.admin();
     let found = admin.describe_transaction(id).await.map_err(|error| explain(error, "abort", id))?;
     match found.state() {

@@ -231,17 +231,19 @@ async fn list(args: ShowArgs) -> anyhow::Result<Exit> {
 async fn describe(args: DescribeArgs) -> anyhow::Result<Exit> {
     let security = args.show.client.connect().await?.security();
     let own = security.who_am_i().await?;
-    let all = match own.user == args.user && own.role != "admin" {
+    let all = if own.user == args.user && own.role != "admin" {
         // A user may see its own permissions.
-        true => DescribeAccessResponse { users: vec![own.user], grants: own.grants, ..Default::default() },
-        false => security.describe().await?,
+        DescribeAccessResponse { users: vec![own.user], grants: own.grants, ..Default::default() }
+    } else {
+        security.describe().await?
     };
     check_known(&all, &args.user)?;
     let users = User::all(&all);
     let find = |name: &str| users.iter().find(|user| user.name == name).cloned().unwrap_or_else(|| User::named(name));
-    match args.show.output.is_json() {
-        true => out::json(&find(&args.user).json())?,
-        false => out::print(&find(&args.user).text(&find(EVERY_USER)))?,
+    if args.show.output.is_json() {
+        out::json(&find(&args.user).json())?;
+    } else {
+        out::print(&find(&args.user).text(&find(EVERY_USER)))?;
     }
     Ok(Exit::Done)
 }

@@ -37,7 +37,8 @@ pub async fn wait(
 ) -> anyhow::Result<Duration> {
     let timeout = args.timeout.unwrap_or(WAIT_DEFAULT);
     let began = Instant::now();
-    let (mut last_report, mut done) = (began, 0);
+    let mut last_report = began;
+    let mut done = 0;
     let mut bar = None;
     let mut most = 0;
     loop {

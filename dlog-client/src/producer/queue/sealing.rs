@@ -84,7 +84,9 @@ impl<W> PartitionQueue<W> {
             self.queued_bytes -= given.cost;
             match pushed {
                 Ok(()) => {
-                    let (deadline, cost, waiter) = (given.deadline, given.cost, Some(given.waiter));
+                    let deadline = given.deadline;
+                    let cost = given.cost;
+                    let waiter = Some(given.waiter);
                     waiters.push(Waiter { deadline, cost, waiter });
                 }
                 Err(error) => {

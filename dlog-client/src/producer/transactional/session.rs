@@ -71,7 +71,8 @@ impl Session {
     /// Adds a group's offsets to the unfinished transaction.
     pub(super) async fn add_positions(&self, commit: v1::CommitPositionsRequest) -> Result<(), Error> {
         let v1::CommitPositionsRequest { group, membership, positions, topic_ids } = commit;
-        let (transactional_id, producer) = (self.id.clone(), Some(self.producer.into()));
+        let transactional_id = self.id.clone();
+        let producer = Some(self.producer.into());
         let request = v1::AddPositionsRequest { transactional_id, producer, group, membership, positions, topic_ids };
         let call = |connection: Connection, within| {
             let request = self.client.timed_request(request.clone(), within);
@@ -82,7 +83,8 @@ impl Session {
 
     /// Commits, and waits until the deadline for the partitions to have the result.
     pub(super) async fn commit(&mut self) -> Result<(), Error> {
-        let (producer, deadline) = (self.producer, self.client.deadline());
+        let producer = self.producer;
+        let deadline = self.client.deadline();
         self.unfinished = Some(Decision::Commit);
         let mut answer = self.end(producer, Decision::Commit, deadline).await.inspect_err(|error| {
             if error.outcome() == Outcome::Rejected {
@@ -140,7 +142,8 @@ impl Session {
         let commit = decision == Decision::Commit;
         let what = if commit { "the commit" } else { "the abort" };
         self.ask(what, deadline, |connection, within| {
-            let (transactional_id, producer) = (self.id.clone(), Some(producer.into()));
+            let transactional_id = self.id.clone();
+            let producer = Some(producer.into());
             let request = v1::EndTransactionRequest { transactional_id, producer, commit };
             let request = self.client.timed_request(request, within);
             async move { services::transactions_client(connection.channel).end(request).await }

@@ -158,7 +158,8 @@ impl Follower {
     /// Sends the entries that haven't changed since the first page. The log has the others.
     async fn list(&self) -> Result<Coverage, Error> {
         let options = ListOptions { prefix: self.prefix.clone(), values: true, ..ListOptions::default() };
-        let (mut after, mut first) = (Bytes::new(), None);
+        let mut after = Bytes::new();
+        let mut first = None;
         loop {
             let turn = self.turn().await;
             let page = match self.table.page(self.partition, &options, after.clone()).await {
@@ -182,7 +183,8 @@ impl Follower {
     /// or has seen changes that a recovery has lost. Each gap causes only one reset: `reset_gap`
     /// is the start of the last such gap.
     async fn follow(&self, mut coverage: Coverage, reset_gap: &mut Option<u64>) -> Result<(), Error> {
-        let (mut stream, mut advanced_at) = (self.stream(coverage.indexed_to), Instant::now());
+        let mut stream = self.stream(coverage.indexed_to);
+        let mut advanced_at = Instant::now();
         let mut is_behind = !coverage.covers(coverage.indexed_to);
         loop {
             let from = coverage.indexed_to;
@@ -196,7 +198,8 @@ impl Follower {
                 return Ok(());
             }
             is_behind = turn.is_some() && marks.next_offset < marks.high_watermark;
-            let (compacted_to, tombstones_below) = (Offset(marks.compacted_to), Offset(marks.tombstones_below));
+            let compacted_to = Offset(marks.compacted_to);
+            let tombstones_below = Offset(marks.tombstones_below);
             let removed = LogMarks { compacted_to, tombstones_below, ..LogMarks::default() };
             let Some(after) = coverage.after_read(Offset(stream.request.from), removed) else { return Ok(()) };
             let mut is_checked = false;
@@ -222,8 +225,8 @@ impl Follower {
                     check_layout(&self.table, true).await?;
                 }
             } else {
-                let (event, next) =
-                    (if record.record.value.is_some() { Event::Put } else { Event::Delete }, record.offset.plus(1));
+                let event = if record.record.value.is_some() { Event::Put } else { Event::Delete };
+                let next = record.offset.plus(1);
                 self.send(Some(event(Entry::new(self.partition, KeyEntry::of_record(key, record)))), next, turn).await;
             }
         }

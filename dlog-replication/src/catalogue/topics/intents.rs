@@ -190,12 +190,11 @@ pub(crate) fn check_confirm(
     }
     let told: BTreeSet<u64> = confirm.voters.iter().copied().collect();
     let wanted: BTreeSet<u64> = intended.iter().map(|replica| replica.0).collect();
-    match told == wanted {
-        true => Ok(()),
-        false => {
-            let message = format!("the voters {told:?} are not those that intent {intent} asks for: {wanted:?}");
-            Err(Rejection::new(RejectionCode::InvalidArgument, message))
-        }
+    if told == wanted {
+        Ok(())
+    } else {
+        let message = format!("the voters {told:?} are not those that intent {intent} asks for: {wanted:?}");
+        Err(Rejection::new(RejectionCode::InvalidArgument, message))
     }
 }
 

@@ -112,7 +112,8 @@ impl Directory {
 
     /// Keeps every version from starting, so that the report stays true.
     pub fn freeze(&self, report: &Report) -> anyhow::Result<()> {
-        let (disk, shards) = (&self.node.disk, (0..self.identity.shards).map(ShardId));
+        let disk = &self.node.disk;
+        let shards = (0..self.identity.shards).map(ShardId);
         if !self.is_frozen() {
             // The identity may have come from its spare.
             with_room(disk, shards, || identity::save(disk, "", &self.identity))?;
@@ -164,7 +165,8 @@ impl Directory {
 
     /// The old store may be damaged, and the plan has all that is needed of it.
     fn new_database(&self, plan: u32) -> anyhow::Result<StateDatabase> {
-        let (path, aside) = (self.node.state_path(), self.node.path.join(format!("{FOLDER}/state-{plan:08x}")));
+        let path = self.node.state_path();
+        let aside = self.node.path.join(format!("{FOLDER}/state-{plan:08x}"));
         std::fs::create_dir_all(&path)?;
         if aside.exists() {
             std::fs::remove_dir_all(&path)?

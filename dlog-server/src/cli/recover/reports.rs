@@ -33,7 +33,8 @@ pub fn read(folder: &Path, own: &Report) -> anyhow::Result<(Vec<Report>, Vec<Str
             folder.display()
         )));
     }
-    let (mut found, mut lacking) = (Vec::new(), Vec::new());
+    let mut found = Vec::new();
+    let mut lacking = Vec::new();
     for name in own.choices.survivors.iter().filter(|name| **name != own.name) {
         match of_node(folder, name)? {
             Some(report) => found.push(report),

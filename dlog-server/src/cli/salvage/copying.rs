@@ -8,8 +8,12 @@ use dlog_tools::backup::{BatchWriter, Gap, TopicFile, Unconfirmed};
 
 /// Fills the file, and adds it to the topic as its next partition.
 pub fn copy(log: &Merged<OsDisk>, mut file: BatchWriter, topic: &mut TopicFile) -> anyhow::Result<()> {
-    let (start, end, is_tiered) = (log.start(), log.end(), topic.config.contains_key(REMOTE_STORAGE));
-    let (partition, in_store, mut from) = (file.has.partition, log.highest(|it| it.ends.local_start), start);
+    let start = log.start();
+    let end = log.end();
+    let is_tiered = topic.config.contains_key(REMOTE_STORAGE);
+    let partition = file.has.partition;
+    let in_store = log.highest(|it| it.ends.local_start);
+    let mut from = start;
     while from < end {
         let Part { batches, has_undecided, next } = log.read(from);
         let why = match &batches {

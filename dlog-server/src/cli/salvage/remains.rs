@@ -40,7 +40,8 @@ impl Remains {
             if let Some(error) = &node.wrong_journal {
                 out::note(format!("warning: {error}"));
             }
-            let (identity, mut shards) = (identity::load(&node.disk, "").ok().flatten(), Vec::new());
+            let identity = identity::load(&node.disk, "").ok().flatten();
+            let mut shards = Vec::new();
             for shard in (0..SHARDS_MAX).filter(|shard| path.join(format!("shard-{shard}")).is_dir()) {
                 shards.extend(ShardRemains::open(&node.disk, ShardId(shard), identity.as_ref().map(|it| it.cluster))?);
             }
@@ -96,7 +97,8 @@ impl Remains {
     /// The newest stored catalogue, with the later commands of one of the logs.
     fn catalogue(&self) -> anyhow::Result<Catalogue> {
         let stored = self.stored_catalogue()?;
-        let (mut tails, mut recoveries) = (Vec::new(), BTreeSet::new());
+        let mut tails = Vec::new();
+        let mut recoveries = BTreeSet::new();
         let holders =
             self.shards().flat_map(|(_, shard)| shard.replicas_of(LogId::GROUP_ZERO).map(move |it| (shard, it)));
         for (shard, replica) in holders {
@@ -115,8 +117,8 @@ impl Remains {
             recoveries.len() <= 1 || self.directories.len() == 1,
             "only some of the directories were recovered, so their histories differ; {EACH_SIDE}"
         );
-        let (mut catalogue, tail) =
-            (stored, tails.into_iter().max_by_key(|it| it.last().map(|last| (last.term, last.index))));
+        let mut catalogue = stored;
+        let tail = tails.into_iter().max_by_key(|it| it.last().map(|last| (last.term, last.index)));
         catalogue.apply_frames(catalogue.applied(), &tail.unwrap_or_default());
         Ok(catalogue)
     }

@@ -107,7 +107,8 @@ async fn recover(args: &RecoverArgs) -> anyhow::Result<Exit> {
     let mut backup = NewBackup::create(&args.dir, &cluster, &chosen)?;
     let meter = Arc::new(Meter::new(topics.values().map(StoredTopic::bytes).sum()));
     let mut missing = Vec::from_iter(unknown.into_iter().map(|offsets| Missing { partition: None, offsets }));
-    let (abandoned, mut recovered) = (Vec::from_iter(topics.values().flat_map(abandoned)), Vec::new());
+    let abandoned = Vec::from_iter(topics.values().flat_map(abandoned));
+    let mut recovered = Vec::new();
     for topic in topics.into_values() {
         recovered.push(write_topic(&mut backup, topic, &meter, &mut missing).await?);
     }
@@ -148,7 +149,8 @@ async fn write_topic(
     let StoredTopic { name, id, partitions, logs } = topic;
     let ends = logs.iter().map(|(partition, log)| (*partition, log.offsets().end.0)).collect();
     let jobs = logs.into_iter().map(|(partition, log)| {
-        let (file, meter) = (backup.partition(&name, partition), Arc::clone(meter));
+        let file = backup.partition(&name, partition);
+        let meter = Arc::clone(meter);
         async move { copying::copy(&log, file?, &meter).await }
     });
     let mut copied = concurrent::run(jobs).await?;
@@ -220,12 +222,14 @@ impl Recovered {
     }
 
     fn json(&self) -> Value {
-        let (name, partitions) = (self.name.as_str(), self.partitions.len());
+        let name = self.name.as_str();
+        let partitions = self.partitions.len();
         json!({ "name": name, "partitions": partitions, "records": self.records(), "bytes": self.bytes() })
     }
 
     fn row(&self) -> Vec<String> {
-        let (partitions, records) = (self.partitions.len().to_string(), self.records().to_string());
+        let partitions = self.partitions.len().to_string();
+        let records = self.records().to_string();
         vec![self.name.to_string(), partitions, records, units::show_bytes(self.bytes())]
     }
 }

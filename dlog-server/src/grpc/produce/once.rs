@@ -51,8 +51,10 @@ pub async fn append_if(
     if !write.transactional_id.is_empty() {
         return Err(invalid_argument("a write with a condition can't be part of a transaction"));
     }
-    let (submission, decide_by) = (submission(service, caller, write)?, kv::deadline(request.timeout_ms));
-    let (partition, condition) = (submission.partition, (condition.into(), request.is_retry));
+    let submission = submission(service, caller, write)?;
+    let decide_by = kv::deadline(request.timeout_ms);
+    let partition = submission.partition;
+    let condition = (condition.into(), request.is_retry);
     Ok(match kv::append_if(&service.context, caller, submission, condition, decide_by).await? {
         Ok(acked) => v1::AppendIfResponse { appended: Some(response(partition, acked)), ..Default::default() },
         Err(seen) => v1::AppendIfResponse { appended: None, revision: seen.revision.map(|at| at.0), end: seen.end.0 },

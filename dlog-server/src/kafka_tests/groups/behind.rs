@@ -103,7 +103,9 @@ async fn without_group_zero_a_coordinator_goes_on_and_a_new_one_does_not_guess()
 async fn dlogs_own_reader_goes_on_at_its_position() {
     for topic in [NEW, MADE_AGAIN] {
         let world = behind(topic).await;
-        let (group, reader, topics) = ("g".into(), "r".into(), vec![topic.into()]);
+        let group = "g".into();
+        let reader = "r".into();
+        let topics = vec![topic.into()];
         let join = v1::JoinGroupRequest { group, reader, topics, ..Default::default() };
         let call = GroupsClient::new(world.node.channel().await).join_group(tokio_stream::once(join)).await;
         let joined = call.expect("joined").into_inner().message().await.expect("open").expect("an answer");
@@ -152,7 +154,9 @@ async fn a_commit_of_dlogs_own_client_is_kept_whole_or_not_at_all() {
 #[tokio::test]
 async fn a_reader_with_an_invalid_topic_name_is_refused() {
     let world = Coordinating::start(TestNode::start().await, "g");
-    let (group, reader, topics) = ("g".into(), "r".into(), vec!["x".repeat(40_000)]);
+    let group = "g".into();
+    let reader = "r".into();
+    let topics = vec!["x".repeat(40_000)];
     let join = v1::JoinGroupRequest { group, reader, topics, ..Default::default() };
     let call = GroupsClient::new(world.node.channel().await).join_group(tokio_stream::once(join)).await;
     assert_eq!(call.expect_err("refused").code(), tonic::Code::InvalidArgument);

@@ -33,10 +33,7 @@ impl Sources {
             place.map_or_else(|| piece.to_owned(), |place| piece.replacen(word, place, 1))
         };
         let message: String = text.split_inclusive(ends_word).map(rename).collect();
-        match message == text {
-            true => error,
-            false => ExitError { exit: Exit::of_error(&error), message }.into(),
-        }
+        if message == text { error } else { ExitError { exit: Exit::of_error(&error), message }.into() }
     }
 }
 

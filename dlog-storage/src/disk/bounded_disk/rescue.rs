@@ -35,7 +35,7 @@ impl<D: Disk> Shared<D> {
     fn has_lost_name(&self, slot: &Slot<D>) -> io::Result<bool> {
         let file = {
             let state = lock(&slot.state);
-            state.file.clone().filter(|_| !state.nameless)
+            if state.nameless { None } else { state.file.clone() }
         };
         file.map_or(Ok(false), |file| self.disk.is_named(&file, &slot.path).map(|is_named| !is_named))
     }

@@ -76,7 +76,8 @@ impl Inode {
         self.bytes[position as usize..end as usize].copy_from_slice(bytes);
         for (sector, old) in self.unsynced.iter_mut().chain(self.lost.iter_mut()) {
             let start = sector * SECTOR_BYTES as u64;
-            let (from, to) = (position.max(start), end.min(start + SECTOR_BYTES as u64));
+            let from = position.max(start);
+            let to = end.min(start + SECTOR_BYTES as u64);
             if from < to {
                 let old = old.get_or_insert_with(|| Box::new([0; SECTOR_BYTES]));
                 let part = &bytes[(from - position) as usize..(to - position) as usize];
@@ -124,7 +125,8 @@ impl Inode {
     /// Simulates a power loss. Unsynced sectors for which `keep` holds have their new content, all
     /// others their old one.
     pub(super) fn crash_keeping(&mut self, len: u64, keep: impl Fn(u64) -> bool) {
-        let (unsynced, lost) = (std::mem::take(&mut self.unsynced), std::mem::take(&mut self.lost));
+        let unsynced = std::mem::take(&mut self.unsynced);
+        let lost = std::mem::take(&mut self.lost);
         for (sector, old) in unsynced.into_iter().filter(|(sector, _)| !keep(*sector)).chain(lost) {
             self.restore(sector, old);
         }
@@ -134,7 +136,8 @@ impl Inode {
 
     /// Simulates a power loss. All unsynced sectors are lost, or the seed decides for each one.
     pub(super) fn crash(&mut self, lose_all: bool, random: &mut fastrand::Rng) {
-        let (unsynced, lost) = (std::mem::take(&mut self.unsynced), std::mem::take(&mut self.lost));
+        let unsynced = std::mem::take(&mut self.unsynced);
+        let lost = std::mem::take(&mut self.lost);
         let new_len = self.bytes.len() as u64;
         let len = match random.u8(0..3) {
             _ if lose_all => self.durable_len,

@@ -142,7 +142,8 @@ impl<D: Disk> Maker<'_, D> {
 
     /// Reuses a spare file under a new generation, which makes its old groups invalid.
     pub(super) fn recycle(&self, old: IdleFile, generation: u64) -> Result<JournalFile<D::File>, StorageError> {
-        let (from, path) = (self.path(old.generation), self.path(generation));
+        let from = self.path(old.generation);
+        let path = self.path(generation);
         self.disk.rename(&from, &path).map_err(|error| StorageError::io("rename", &from, error))?;
         self.disk.sync_dir(self.dir).map_err(|error| StorageError::sync(self.dir, error))?;
         let file = self.disk.open(&path).map_err(|error| StorageError::io("open", &path, error))?;

@@ -130,7 +130,8 @@ impl<D: Disk> LogReader<D> {
         Range { start: from, end: bound }: Range<Offset>,
         trust_headers: bool,
     ) -> Result<TimestampMs, StorageError> {
-        let (mut range, mut greatest) = (view.log_start.max(from)..bound, TimestampMs::NONE);
+        let mut range = view.log_start.max(from)..bound;
+        let mut greatest = TimestampMs::NONE;
         if let Some(clean) = self.clean_part_at(view, range.start)? {
             let mut chunks = clean.chunks_from(range.start).to_vec();
             chunks.sort_by_key(|chunk| Reverse(chunk.greatest_time));
@@ -160,7 +161,8 @@ impl<D: Disk> LogReader<D> {
             let found = self.shared.in_segment(segment, |open| {
                 let walk =
                     open.walk_to(&self.shared.disk, segment.end, self.chunk(0), |entry| entry.offset <= range.start);
-                let (mut walk, mut greatest) = (walk.growing(READ_BYTES_MAX), TimestampMs::NONE);
+                let mut walk = walk.growing(READ_BYTES_MAX);
+                let mut greatest = TimestampMs::NONE;
                 while let Some((_, frame)) = walk.next_checked(|_| true)?.filter(|(_, frame)| frame.base_offset < bound)
                 {
                     let found = header_of(&frame)

@@ -26,9 +26,11 @@ impl<D: Disk> LogReader<D> {
     pub fn count_records(&self, range: Range<Offset>) -> Result<u64, StorageError> {
         self.shared.with_view(|view| {
             let start = range.start.max(view.log_start);
-            match self.gaps_at(view, start)?.filter(|_| start < range.end) {
-                Some(clean) => Ok(self.number_at(view, &clean, range.end)? - self.number_at(view, &clean, start)?),
-                None => Ok(range.end.0.saturating_sub(start.0)),
+            match self.gaps_at(view, start)? {
+                Some(clean) if start < range.end => {
+                    Ok(self.number_at(view, &clean, range.end)? - self.number_at(view, &clean, start)?)
+                }
+                _ => Ok(range.end.0.saturating_sub(start.0)),
             }
         })
     }
@@ -41,9 +43,12 @@ impl<D: Disk> LogReader<D> {
     pub fn last_records(&self, count: u64, end: Offset) -> Result<Offset, StorageError> {
         self.shared.with_view(|view| {
             let if_dense = Offset(end.0.saturating_sub(count)).max(view.log_start);
-            let Some(clean) = self.gaps_at(view, if_dense)?.filter(|_| if_dense < end) else {
+            let Some(clean) = self.gaps_at(view, if_dense)? else {
                 return Ok(if_dense);
             };
+            if if_dense >= end {
+                return Ok(if_dense);
+            }
             let wanted = self.number_at(view, &clean, end)?.checked_sub(count).filter(|number| *number > 0);
             let Some((number, (chunk, first))) = wanted.and_then(|number| Some(number).zip(clean.chunk_with(number)))
             else {
@@ -114,7 +119,8 @@ impl<D: Disk> LogReader<D> {
             };
             let stored: usize = batches.iter().map(|(_, batch)| batch.len()).sum();
             batches.retain(|(header, _)| header.next_offset() > from);
-            let (before, taken_before) = (bytes, read.batches.len());
+            let before = bytes;
+            let taken_before = read.batches.len();
             for (header, batch) in batches {
                 if header.next_offset() > bound || (bytes > 0 && bytes + batch.len() > bytes_max) {
                     break;

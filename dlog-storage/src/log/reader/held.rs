@@ -30,9 +30,10 @@ impl<D: Disk> LogReader<D> {
                 0 => self.position(at, |entry| entry.offset <= from, |frame| frame.next_offset() > from)?,
                 _ => SEGMENT_HEADER_BYTES as u64,
             };
-            let end = match at.last.index > through {
-                true => self.position(at, |entry| entry.index <= through, |frame| frame.index > through)?,
-                false => at.end,
+            let end = if at.last.index > through {
+                self.position(at, |entry| entry.index <= through, |frame| frame.index > through)?
+            } else {
+                at.end
             };
             bytes += end.saturating_sub(start);
         }

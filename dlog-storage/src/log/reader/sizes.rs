@@ -61,14 +61,17 @@ impl<D: Disk> LogReader<D> {
 }
 
 fn facts<D: Disk>(at: &SegmentView<D>) -> SegmentFacts {
-    let (start, end, generation) = (at.segment.start.next_offset, at.last.next_offset, at.segment.generation);
+    let start = at.segment.start.next_offset;
+    let end = at.last.next_offset;
+    let generation = at.segment.generation;
     SegmentFacts { start, end, bytes: at.end, written: at.written, ended: at.ended, generation }
 }
 
 fn spans(clean: &CleanPart) -> Vec<SegmentFacts> {
     let mut next = Offset::ZERO;
     let spans = clean.finish.spans.iter().map(|span| {
-        let (start, end) = (std::mem::replace(&mut next, span.end), span.end);
+        let start = std::mem::replace(&mut next, span.end);
+        let end = span.end;
         SegmentFacts { start, end, bytes: clean.bytes(start, end), written: span.arrived, ended: true, generation: 0 }
     });
     spans.collect()
@@ -80,13 +83,15 @@ fn dirty_segments<D: Disk>(view: &View<D>) -> Vec<(LogIndex, SegmentFacts)> {
     let state = view.compaction;
     let mut passes = [state.finished.map(|finished| finished.copies), state.open];
     let dirty = |at: &SegmentView<D>| {
-        let (first, mut bytes) = (at.segment.start.index.next(), at.end);
+        let first = at.segment.start.index.next();
+        let mut bytes = at.end;
         let is_here = |copies: &&mut Copies| copies.first <= at.last.index && first <= copies.last;
         for copies in passes.iter_mut().flatten().filter(is_here) {
             let taken = copies.bytes.min(bytes);
             (bytes, copies.bytes) = (bytes - taken, copies.bytes - taken);
         }
-        let (start, end) = (at.segment.start.next_offset.max(state.to()), at.last.next_offset.max(state.to()));
+        let start = at.segment.start.next_offset.max(state.to());
+        let end = at.last.next_offset.max(state.to());
         (first, SegmentFacts { start, end, bytes, ..facts(at) })
     };
     view.segments_from(|at| at.ended && state.replaces(at.last.index)).map(dirty).collect()

@@ -29,7 +29,8 @@ impl<D: Disk> Log<D> {
         }
         let live = self.segments.last().expect("there is one, or it was begun");
         if live.at.end != position {
-            let (path, end) = (live.at.segment.path(), live.at.end);
+            let path = live.at.segment.path();
+            let end = live.at.end;
             let detail = format!("{path}: frames stand at byte {position}, and the log ends at byte {end}");
             return Err(StorageError::Invalid { detail });
         }
@@ -81,7 +82,9 @@ impl<D: Disk> Log<D> {
     /// and new frames go to another segment.
     fn find_short(&mut self) -> Result<(), StorageError> {
         let live = self.segments.last_mut().expect("frames were put there");
-        if let Some(open) = live.open.as_ref().filter(|_| !live.at.ended) {
+        if let Some(open) = live.open.as_ref()
+            && !live.at.ended
+        {
             match check_length(open, live.at.end) {
                 Err(error) if error.is_corrupt() => {
                     self.damage.push(error);

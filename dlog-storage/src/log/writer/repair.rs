@@ -45,7 +45,8 @@ impl<D: Disk> Log<D> {
     /// file if it is missing.
     fn put(&mut self, at: usize, position: u64, frames: &[Frame], sync: bool) -> Result<(), StorageError> {
         let segment = &self.segments[at].at.segment;
-        let (path, disk) = (segment.path(), &self.shared.disk);
+        let path = segment.path();
+        let disk = &self.shared.disk;
         let (file, made) = match disk.open(&path) {
             Ok(file) => (file, false),
             Err(error) if error.kind() == ErrorKind::NotFound => {
@@ -74,7 +75,9 @@ impl<D: Disk> Log<D> {
             self.publish();
         }
         let live = &self.segments[at];
-        let (path, index, end) = (live.at.segment.path(), live.at.segment.index_path(), live.at.end);
+        let path = live.at.segment.path();
+        let index = live.at.segment.index_path();
+        let end = live.at.end;
         quarantine::remove_if_there(&self.shared.disk, &index)?;
         live.at.segment.forget_index(end);
         self.shared.close_recent();

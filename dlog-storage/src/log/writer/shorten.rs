@@ -139,7 +139,7 @@ impl<D: Disk> Log<D> {
     /// replacement only there.
     pub fn replaced_segments(&self, through: LogIndex) -> usize {
         let through = through.min(self.last.index);
-        let open = self.compaction.open.filter(|_| mutants::is(Mutant::DroppedBeforeFinish));
+        let open = if mutants::is(Mutant::DroppedBeforeFinish) { self.compaction.open } else { None };
         let copies = open.or(self.compaction.finished.map(|finished| finished.copies));
         let copies = copies.filter(|copies| copies.last <= through);
         let is_replaced = |at: &SegmentView<D>| {
@@ -193,7 +193,8 @@ impl<D: Disk> Log<D> {
         self.local_start = gone[count - 1].at.last;
         self.clip_term_starts();
         for live in gone {
-            let (path, index) = (live.at.segment.path(), live.at.segment.index_path());
+            let path = live.at.segment.path();
+            let index = live.at.segment.index_path();
             self.retired.push(Retired { path, bytes: live.at.end, unnamed_since: None });
             self.retired.push(Retired { path: index, bytes: 0, unnamed_since: None });
         }
@@ -223,7 +224,8 @@ impl<D: Disk> Log<D> {
     /// [`StorageError::Io`]; call again.
     pub fn remove_retired(&mut self, sequence: u64) -> Result<u64, StorageError> {
         self.usable()?;
-        let (mut bytes, mut at) = (0, 0);
+        let mut bytes = 0;
+        let mut at = 0;
         while let Some(retired) = self.retired.get(at) {
             if retired.unnamed_since.is_none_or(|since| since >= sequence) {
                 at += 1;

@@ -119,13 +119,17 @@ impl<D: Disk> LogReader<D> {
         last: (LogIndex, Term),
         vouch: impl Fn(Offset, TimestampMs) -> Option<TimestampMs>,
     ) -> Vec<Arrival> {
-        let (view, mut arrivals, mut at) = (self.shared.view(), Vec::new(), None);
+        let view = self.shared.view();
+        let mut arrivals = Vec::new();
+        let mut at = None;
         for segment in view.segments_from(|_| false).take_while(|segment| segment.segment.start.index < last.0) {
             if segment.segment.start.next_offset < segment.last.next_offset {
                 at = vouch(segment.last.next_offset, segment.written).filter(|written| *written != TIME_UNKNOWN);
             }
             let end = segment.last;
-            if let Some(at) = at.filter(|_| end.index >= first) {
+            if let Some(at) = at
+                && end.index >= first
+            {
                 let (index, term) = if end.index <= last.0 { (end.index, end.term) } else { last };
                 arrivals.push(Arrival { index, term, at });
             }

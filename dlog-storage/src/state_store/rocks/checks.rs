@@ -18,7 +18,8 @@ impl StateDatabase {
             return Ok(None);
         }
         check_manifest(path)?;
-        let (shown, mut options) = (path.display().to_string(), Options::default());
+        let shown = path.display().to_string();
+        let mut options = Options::default();
         options.set_paranoid_checks(true);
         options.set_wal_recovery_mode(if is_strict {
             DBRecoveryMode::TolerateCorruptedTailRecords
@@ -46,7 +47,8 @@ impl StateDatabase {
     /// # Errors
     /// [`StorageError::Corrupt`] for a missing file.
     pub fn check_names(&self) -> Result<(), StorageError> {
-        let (folder, live) = (Path::new(&self.path), || self.db.live_files().unwrap_or_default());
+        let folder = Path::new(&self.path);
+        let live = || self.db.live_files().unwrap_or_default();
         let is_gone = |name: &String| !folder.join(name.trim_start_matches('/')).exists();
         // A compaction may have replaced the file meanwhile.
         let is_needed = |name: &String| live().iter().any(|file| file.name == *name);

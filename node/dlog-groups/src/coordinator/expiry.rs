@@ -70,9 +70,11 @@ struct Search<'a, E> {
 impl<E: Environment> Search<'_, E> {
     /// Also deletes the offsets of deleted topics. Returns whether any is left.
     fn expire_offsets<C>(&self, group: &str, readers: &Readers, outcome: &mut Outcome<C>) -> bool {
-        let (mut is_left, mut topics) = (false, BTreeSet::new());
+        let mut is_left = false;
+        let mut topics = BTreeSet::new();
         for (partition, stored) in committed_offsets::all(self.node.state(), group) {
-            let (key, topic) = (offset_key(group, partition), self.node.topic_name(partition.0));
+            let key = offset_key(group, partition);
+            let topic = self.node.topic_name(partition.0);
             if !self.node.topic_exists(partition.0) {
                 outcome.changes.push((key, None));
             } else if self.changed.contains(&key) {

@@ -36,10 +36,8 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         outcome: &mut Outcome<C>,
     ) {
         let Some(held) = self.staging.take_held(id) else { return };
-        let number = result.and_then(|number| match held.is_overtaken(number) {
-            true => Err(TransactionError::Ending),
-            false => Ok(number),
-        });
+        let number = result
+            .and_then(|number| if held.is_overtaken(number) { Err(TransactionError::Ending) } else { Ok(number) });
         let commit = held.commit;
         let answer = number.map_err(GroupError::from).and_then(|number| {
             match self.shared.get(&commit.from.group) {

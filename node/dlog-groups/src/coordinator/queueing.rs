@@ -209,9 +209,9 @@ fn seek(
     queue.check_idle()?;
     let definition = queue.definition.changed(&Configure { topics, ..Configure::default() })?;
     for (partition, position) in positions {
-        match position.next_offset().filter(|_| !is_mark(&partition)) {
-            Some(offset) => queue.seek(turn, partition, offset.0, position.metadata),
-            None => turn.changes.push((offset_key(name, partition), Some(encode_offset(&position)))),
+        match position.next_offset() {
+            Some(offset) if !is_mark(&partition) => queue.seek(turn, partition, offset.0, position.metadata),
+            _ => turn.changes.push((offset_key(name, partition), Some(encode_offset(&position)))),
         }
     }
     queue.forget_revived(turn);

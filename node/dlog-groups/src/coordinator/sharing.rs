@@ -29,7 +29,9 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
     }
 
     pub(super) fn beat(&mut self, now: Now, beat: Beat, caller: C, outcome: &mut Outcome<C>) {
-        let (group, member, changes) = (beat.group.clone(), beat.member.clone(), &mut outcome.changes);
+        let group = beat.group.clone();
+        let member = beat.member.clone();
+        let changes = &mut outcome.changes;
         if beat.epoch > JOINS
             && let Some(subscription) =
                 self.shared.get(&group).and_then(|it| it.outdated_subscription(now.monotonic, &beat))
@@ -55,7 +57,8 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         if let Some(group) = self.shared.get_mut(&beat.group) {
             return group.hear(now, beat, changes);
         }
-        let (name, classic) = (beat.group.clone(), self.groups.get(&beat.group));
+        let name = beat.group.clone();
+        let classic = self.groups.get(&beat.group);
         if !is_name(&name) {
             return Err(GroupError::InvalidName);
         }

@@ -56,7 +56,8 @@ impl Dead {
         if offsets.is_empty() {
             return 0;
         }
-        let (before, joined) = (self.jobs, Vec::from_iter(self.touching(offsets.clone())));
+        let before = self.jobs;
+        let joined = Vec::from_iter(self.touching(offsets.clone()));
         joined.iter().for_each(|range| self.unlink(range));
         let whole = joined.iter().fold(offsets, |whole, it| whole.start.min(it.start)..whole.end.max(it.end));
         self.put(step, whole.clone());

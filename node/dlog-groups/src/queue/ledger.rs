@@ -323,7 +323,7 @@ impl Ledger {
             start: self.start(),
             next: self.marks.next,
             due,
-            due_for: self.runs.waiting.earliest().filter(|_| due > 0).map(|at| now.since(at)),
+            due_for: if due > 0 { self.runs.waiting.earliest().map(|at| now.since(at)) } else { None },
             delayed: self.runs.waiting.jobs - due,
             locked: self.runs.locked.jobs,
             dying: self.runs.dying.jobs,
@@ -335,7 +335,7 @@ impl Ledger {
             dropped_ms: self.marks.dropped_ms,
             lost: self.marks.lost,
             lost_ms: self.marks.lost_ms,
-            trouble: self.undertaker.trouble.clone().filter(|_| self.runs.dying.jobs > 0),
+            trouble: if self.runs.dying.jobs > 0 { self.undertaker.trouble.clone() } else { None },
         }
     }
 }

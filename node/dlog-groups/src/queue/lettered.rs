@@ -19,7 +19,10 @@ impl Queue {
     /// Comes before the jobs stop dying, so that no prefix of the step loses one.
     pub(super) fn note_letters(&mut self, turn: &mut Turn<'_>, Buried { letters, jobs, .. }: &Buried) {
         // A tail proves that the upgrade is finished, even if this node's catalogue is behind.
-        let Some(letters) = letters.filter(|_| self.stores_letters || !self.letters.tails.is_empty()) else { return };
+        let Some(letters) = *letters else { return };
+        if !self.stores_letters && self.letters.tails.is_empty() {
+            return;
+        }
         if !(self.definition.settings.remembers && self.keeps_dead()) {
             return self.letters.pass(turn.changes, letters);
         }

@@ -40,7 +40,8 @@ impl LetterRange {
 
     /// The part with the letters at these offsets.
     pub fn part(self, offsets: Range<u64>) -> LetterRange {
-        let (first, end) = (offsets.start.max(self.letters.first), offsets.end.min(self.letters.end));
+        let first = offsets.start.max(self.letters.first);
+        let end = offsets.end.min(self.letters.end);
         let job_of = |jobs: Span, letter: u64| jobs.first + (letter - self.letters.first);
         let jobs = self.jobs.map(|jobs| Span { first: job_of(jobs, first), end: job_of(jobs, end), ..jobs });
         LetterRange { letters: Span { first, end, ..self.letters }, jobs, ..self }
@@ -110,13 +111,15 @@ impl Letters {
     /// Notes new letters whose jobs it remembers. If all earlier ones were noted, those between them
     /// and the tail are other queues', or copies that a failover has repeated.
     pub(super) fn remember(&mut self, changes: &mut Vec<Change>, range: LetterRange, is_restored: bool) {
-        let (partition, tail) = (range.letters.partition(), self.tail(range.letters.partition()));
+        let partition = range.letters.partition();
+        let tail = self.tail(range.letters.partition());
         if !tail.is_complete || is_restored {
             self.keep_unread(changes, Span::new(partition, tail.first..range.letters.first));
         }
         self.cut(changes, range.letters);
         self.put(changes, range);
-        let (first, is_complete) = (tail.first.max(range.letters.end), !is_restored);
+        let first = tail.first.max(range.letters.end);
+        let is_complete = !is_restored;
         self.set_tail(changes, partition, TailValue { first, is_complete, has_history: true });
     }
 
@@ -131,7 +134,8 @@ impl Letters {
 
     /// Makes sure that no letter in the span waits. Returns the parts of ranges that it had.
     pub(super) fn settle(&mut self, changes: &mut Vec<Change>, letters: Span) -> Vec<LetterRange> {
-        let (partition, tail) = (letters.partition(), self.tail(letters.partition()));
+        let partition = letters.partition();
+        let tail = self.tail(letters.partition());
         let settled = self.cut(changes, letters);
         self.keep_unread(changes, Span::new(partition, tail.first..letters.first));
         self.set_tail(changes, partition, TailValue { first: tail.first.max(letters.end), has_history: true, ..tail });
@@ -153,7 +157,8 @@ impl Letters {
         if read.offsets().is_empty() {
             return;
         }
-        let (partition, tail) = (read.partition(), self.tail(read.partition()));
+        let partition = read.partition();
+        let tail = self.tail(read.partition());
         if !tail.is_complete && tail.first < read.end {
             self.keep_unread(changes, Span::new(partition, tail.first..read.end));
             self.set_tail(changes, partition, TailValue { first: read.end, ..tail });

@@ -71,9 +71,10 @@ impl Stored {
             let (name, partition, first) = stored::range_of(LETTERS, &key)?;
             let LettersValue { length, jobs, is_counted } = LettersValue::decode(value).ok()?;
             let range = LetterRange { letters: Span::new(partition, first..first + length), jobs, is_counted };
-            match self.queues.contains_key(name) {
-                true => self.letters.entry(name.to_owned()).or_default().push(range),
-                false => self.orphans.push(key.to_vec()),
+            if self.queues.contains_key(name) {
+                self.letters.entry(name.to_owned()).or_default().push(range)
+            } else {
+                self.orphans.push(key.to_vec())
             }
         }
         for (key, value) in state.scan(TAILS) {

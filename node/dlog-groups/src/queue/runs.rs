@@ -32,7 +32,7 @@ impl Jobs {
     pub(super) fn locked(step: &Step<'_>, held: Held, deliveries: u32) -> Jobs {
         let due = step.now.monotonic.plus(step.settings.lock);
         let until_ms =
-            step.now.stored_end(due).filter(|_| step.stores_lock_ends && step.settings.lock > SHORT_LOCK_MAX);
+            if step.stores_lock_ends && step.settings.lock > SHORT_LOCK_MAX { step.now.stored_end(due) } else { None };
         Jobs { deliveries, state: State::Locked(Held { until_ms, ..held }), due }
     }
 }
@@ -87,7 +87,8 @@ impl Runs {
     pub(super) fn load(&mut self, step: &mut Step<'_>, stored: BTreeMap<u64, RunValue>, next: u64) {
         let mut limit = next;
         for (first, RunValue { length, deliveries, state }) in stored.into_iter().rev() {
-            let Some(state) = state.filter(|_| first < limit) else {
+            let state = if first < limit { state } else { None };
+            let Some(state) = state else {
                 step.changes.push((run_key(step.queue, self.partition, first), None));
                 continue;
             };
@@ -100,9 +101,10 @@ impl Runs {
                 State::Dying(_) => MonotonicTime::default(),
             };
             let jobs = Jobs { deliveries, state, due };
-            match first + length <= limit {
-                true => self.link(step.queue, first..first + length, jobs),
-                false => self.put(step, first..limit, jobs),
+            if first + length <= limit {
+                self.link(step.queue, first..first + length, jobs);
+            } else {
+                self.put(step, first..limit, jobs);
             }
             limit = first;
         }

@@ -58,7 +58,8 @@ fn uniform(members: &mut [Share<'_>]) {
     for (member, (_, target)) in members.iter_mut().enumerate() {
         previous.extend(std::mem::take(*target).into_iter().map(|partition| (partition, member)));
     }
-    let (mut loads, mut classes) = (vec![0; members.len()], Vec::new());
+    let mut loads = vec![0; members.len()];
+    let mut classes = Vec::new();
     for (subscribers, mut free) in by_subscribers(members) {
         let mut class = Class::from_iter(subscribers.into_iter().map(|member| (member, Vec::new())));
         // Members give away their last partitions, which should be of all topics.

@@ -146,7 +146,8 @@ impl Member {
 
     /// Takes the next step towards the target, and returns the answer to its heartbeat.
     pub(super) fn reconcile(&mut self, now: MonotonicTime, epoch: i32, taken: &mut BTreeSet<Partition>) -> Assignment {
-        let (reported, mut moves) = (self.reported.take(), false);
+        let reported = self.reported.take();
+        let mut moves = false;
         if self.revoked.is_empty() {
             self.revoked = self.owned.keys().filter(|partition| !self.target.contains(partition)).copied().collect();
             (self.release_by, moves) = (now.plus(self.rebalance), !self.revoked.is_empty());
@@ -154,7 +155,9 @@ impl Member {
                 self.release(&BTreeSet::new(), taken);
             }
             // Kafka's members report only changes, so one that has missed a grant would never release it.
-            if let Some(reported) = reported.as_ref().filter(|_| self.sequence == 0) {
+            if let Some(reported) = reported.as_ref()
+                && self.sequence == 0
+            {
                 self.release(reported, taken);
             }
         }

@@ -138,7 +138,7 @@ impl<C> Active<C> {
         outcome: &mut Outcome<C>,
     ) -> Result<(), TransactionError> {
         // A producer whose id has expired may still name its old epoch.
-        let sender = sender.filter(|_| self.id.producer.epoch >= 0);
+        let sender = if self.id.producer.epoch >= 0 { sender } else { None };
         if sender.is_none_or(|sender| sender == self.id.producer) {
             let last = Last { producer: self.id.producer, commits: false, is_forced: true };
             self.decide(now, (last, true), Decision::Aborted, outcome);
@@ -176,7 +176,8 @@ impl<C> Active<C> {
         protocol: Protocol,
         outcome: &mut Outcome<C>,
     ) -> Result<(), TransactionError> {
-        let (checked, is_new) = (self.id.check(asked.producer, self.epoch_max), protocol == Protocol::New);
+        let checked = self.id.check(asked.producer, self.epoch_max);
+        let is_new = protocol == Protocol::New;
         // In the new protocol a batch in flight may be about to open a transaction.
         if checked.is_ok() && (self.id.open.is_some() || (is_new && !asked.commits)) {
             self.decide(
@@ -303,7 +304,7 @@ impl<C> Active<C> {
     pub fn next_step(&self) -> Option<MonotonicTime> {
         let has_ended = self.id.ending.is_none();
         let waits = self.waiting.iter().map(|(_, until, _)| if has_ended { self.ending_since } else { *until });
-        let timeout = self.deadline.filter(|_| has_ended);
+        let timeout = if has_ended { self.deadline } else { None };
         waits.chain(self.unmarked.values().copied()).chain(timeout).chain(self.store_at).chain(self.resume_at).min()
     }
 

@@ -50,7 +50,8 @@ pub(super) struct Ending {
 
 impl Id {
     pub fn new(id: ProducerId) -> Id {
-        let (producer, timeout) = (ProducerEpoch { id, epoch: -1 }, Duration::ZERO);
+        let producer = ProducerEpoch { id, epoch: -1 };
+        let timeout = Duration::ZERO;
         Id { producer, timeout, number: 0, replaced: None, last: None, open: None, ending: None, used_ms: 0 }
     }
 

@@ -100,9 +100,10 @@ fn key(prefix: &[u8], name: &str) -> Vec<u8> {
 
 /// The changes that store an id. If only the first is committed, the old state still counts.
 pub(super) fn changes(name: &str, id: &Id) -> Vec<Change> {
-    match id.is_idle() {
-        true => vec![(key(IDLE, name), Some(encode(id))), (key(BUSY, name), None)],
-        false => vec![(key(BUSY, name), Some(encode(id)))],
+    if id.is_idle() {
+        vec![(key(IDLE, name), Some(encode(id))), (key(BUSY, name), None)]
+    } else {
+        vec![(key(BUSY, name), Some(encode(id)))]
     }
 }
 
@@ -161,7 +162,8 @@ pub fn expired(state: &impl StateView, wall_ms: i64) -> Vec<(String, i64)> {
 
 pub(super) fn describe(name: &str, id: &Id) -> Described {
     let transaction = id.ending.as_ref().map(|ending| &ending.transaction).or(id.open.as_ref());
-    let (mut partitions, mut groups) = (Vec::new(), Vec::new());
+    let mut partitions = Vec::new();
+    let mut groups = Vec::new();
     for target in transaction.iter().flat_map(|transaction| &transaction.targets) {
         match target {
             Target::Partition(partition) => partitions.push(*partition),

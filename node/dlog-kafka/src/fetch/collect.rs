@@ -55,7 +55,8 @@ pub(super) async fn collect(
     let bytes_max = broker.caller.quota(Direction::Consume).map_or(bytes_max, |rate| bytes_max.min(rate as usize));
     let mut permissions_changed = std::pin::pin!(broker.context().auth().changed());
     let mut memory_needed = std::pin::pin!(broker.budget.needed_by_others());
-    let (mut found, mut enough) = (Found::default(), bytes_min.max(1));
+    let mut found = Found::default();
+    let mut enough = bytes_min.max(1);
     loop {
         let next_check = (!matches!(replicas, Replicas::Leader)).then(|| parts.check_followers());
         for key in parts.take_changed() {
@@ -121,7 +122,8 @@ async fn read(
     for key in parts.in_turn(&found.ready) {
         let part = parts.get(key);
         let (Some((reader, _)), Some(from), true) = (&part.reader, part.from(), part.has_more()) else { continue };
-        let (before, end) = (reading.bytes(), part.read_bound);
+        let before = reading.bytes();
+        let end = part.read_bound;
         if before >= bytes_max.max(1) {
             return true;
         }

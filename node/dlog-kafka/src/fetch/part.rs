@@ -65,7 +65,8 @@ impl Topic {
 }
 
 fn log_of(broker: &Broker, topic: TopicId, index: i32) -> Result<LogId, i16> {
-    let (catalogue, index) = (broker.context().catalogue(), PartitionIndex(u32::try_from(index).unwrap_or(u32::MAX)));
+    let catalogue = broker.context().catalogue();
+    let index = PartitionIndex(u32::try_from(index).unwrap_or(u32::MAX));
     let found =
         lookup::topic(&catalogue, &TopicRef::Id(topic)).and_then(|info| lookup::partition(&catalogue, info, index));
     found.map(|partition| partition.log).map_err(|error| errors::number(&error))
@@ -166,12 +167,13 @@ impl Part {
     pub fn drop_batches(&mut self) {
         let bytes = std::mem::take(&mut self.answer.batches).iter().map(|batch| batch.len()).sum();
         self.answer.aborts = Vec::new();
-        self.counted = self.bytes_at_bound.filter(|_| self.wait.is_none()).map(|count| (bytes, count));
+        self.counted = if self.wait.is_none() { self.bytes_at_bound.map(|count| (bytes, count)) } else { None };
     }
 
     /// Ends when the partition has changed since it was refreshed, or its read can be repeated.
     pub fn next_change(&mut self) -> impl Future<Output = ()> + Send + Sync + use<> {
-        let (wait, watch) = (self.wait.take(), self.reader.as_ref().map(|(_, watch)| watch.clone()));
+        let wait = self.wait.take();
+        let watch = self.reader.as_ref().map(|(_, watch)| watch.clone());
         async move {
             match (wait, watch) {
                 (Some(wait), _) => wait.over().await,
@@ -245,7 +247,8 @@ impl Part {
             return self.refuse(ResponseError::NotLeaderOrFollower);
         }
         let Some((reader, watch)) = &mut self.reader else { return };
-        let (replica, progress) = (reader.replica.clone(), *watch.borrow_and_update());
+        let replica = reader.replica.clone();
+        let progress = *watch.borrow_and_update();
         let log_start = replica.log_start();
         (self.answer.log_start, self.is_trimming) = (log_start.0 as i64, log_start < progress.log_start);
         // Clients that stop at the end of a partition compare their position with this. So it

@@ -61,14 +61,17 @@ impl Redirects {
     /// Some clients stay at a follower after an error, so the leader is named as the replica to read from.
     /// If it isn't known, such a client gets one error, which slows it down, and then another replica.
     pub(super) fn send_to_leader(&mut self, broker: &Broker, part: &mut Part) {
-        let Some(log) = part.log.filter(|_| part.follows && part.is_settled()) else { return };
+        let Some(log) = part.log else { return };
+        if !part.follows || !part.is_settled() {
+            return;
+        }
         // The client's metadata is old, and the leader would say the same.
         if part.answer.error == ResponseError::FencedLeaderEpoch.code() {
             return;
         }
         let has_stayed = matches!(self.0.remove(&log), Some(Redirect::Refused));
         let leader = other_leader(broker, log).map(|(leader, _)| leader);
-        let target = leader.or_else(|| racks::other_replica(broker.context(), log).filter(|_| has_stayed));
+        let target = leader.or_else(|| if has_stayed { racks::other_replica(broker.context(), log) } else { None });
         (part.answer.error, part.answer.diverging, part.leader) = (0, None, None);
         part.answer.read_at = target.map(|node| broker_id(node).0);
         if target.is_none() {

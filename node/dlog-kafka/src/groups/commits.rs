@@ -32,7 +32,8 @@ macro_rules! offsets {
         Vec::from_iter($request.topics.iter().map(|topic| {
             let partitions = topic.partitions.iter().map(|one| {
                 let metadata = one.committed_metadata.as_ref().map(StrBytes::to_string).unwrap_or_default();
-                let (offset, epoch) = (one.committed_offset, one.committed_leader_epoch);
+                let offset = one.committed_offset;
+                let epoch = one.committed_leader_epoch;
                 let retention_ms = $retention_ms;
                 (one.partition_index, CommittedOffset { offset, epoch, metadata, retention_ms, ..Default::default() })
             });
@@ -62,7 +63,8 @@ pub async fn commit(broker: &Broker, request: OffsetCommitRequest) -> OffsetComm
 }
 
 pub async fn stage(broker: &Broker, request: TxnOffsetCommitRequest, version: i16) -> TxnOffsetCommitResponse {
-    let (key, id) = (ApiKey::TxnOffsetCommit, request.transactional_id.as_str());
+    let key = ApiKey::TxnOffsetCommit;
+    let id = request.transactional_id.as_str();
     let from = Membership {
         group: request.group_id.to_string(),
         generation: request.generation_id,
@@ -140,9 +142,10 @@ async fn store(
     let requested = offsets.into_iter().flat_map(|(_, all)| all).zip(&known);
     let positions: Vec<_> = requested.filter_map(|((_, offset), partition)| Some((partition.ok()?, offset))).collect();
     // Even an empty commit would create the group.
-    let answer = match positions.is_empty() {
-        true => Ok(Answer::Committed(Vec::new())),
-        false => ask(broker, key, &group, request(Commit { from, positions })).await,
+    let answer = if positions.is_empty() {
+        Ok(Answer::Committed(Vec::new()))
+    } else {
+        ask(broker, key, &group, request(Commit { from, positions })).await
     };
     let mut results = match &answer {
         Ok(Answer::Committed(results)) => results.iter(),

@@ -152,9 +152,10 @@ async fn find(broker: &Broker, group: &str, wanted: Wanted, only_stable: bool) -
         };
         topics.iter().flat_map(known).collect()
     });
-    let request = match only_stable {
-        true => Request::StableOffsets { group: group.to_owned(), partitions },
-        false => Request::Offsets { group: group.to_owned(), partitions },
+    let request = if only_stable {
+        Request::StableOffsets { group: group.to_owned(), partitions }
+    } else {
+        Request::Offsets { group: group.to_owned(), partitions }
     };
     let (offsets, unstable) = match ask(broker, ApiKey::OffsetFetch, group, request).await? {
         Answer::Offsets(offsets) => (offsets, Vec::new()),

@@ -152,9 +152,10 @@ pub async fn heartbeat(broker: &Broker, request: HeartbeatRequest) -> HeartbeatR
 /// Removes members from their group.
 pub async fn leave(broker: &Broker, request: LeaveGroupRequest, version: i16) -> LeaveGroupResponse {
     let group = request.group_id.to_string();
-    let leavers = match version >= SEVERAL_LEAVE_SINCE {
-        true => request.members,
-        false => vec![MemberIdentity::default().with_member_id(request.member_id)],
+    let leavers = if version >= SEVERAL_LEAVE_SINCE {
+        request.members
+    } else {
+        vec![MemberIdentity::default().with_member_id(request.member_id)]
     };
     let leaver = |member: &MemberIdentity| Leaver {
         member: member.member_id.to_string(),

@@ -64,7 +64,9 @@ fn translated(mut rest: &str) -> String {
         }
         text.push('\\');
         text.extend(escaped);
-        if let Some(after) = rest.strip_prefix('-').filter(|_| escaped.is_some_and(|it| "wWdDsS".contains(it))) {
+        if let Some(after) = rest.strip_prefix('-')
+            && escaped.is_some_and(|it| "wWdDsS".contains(it))
+        {
             text.push_str(r"\-");
             rest = after;
         }

@@ -49,7 +49,9 @@ pub async fn answer(broker: &Broker, client: Client<'_>, mut request: Asked, ver
 }
 
 async fn exchange(broker: &Broker, client: Client<'_>, request: &Asked) -> Result<Response, Refusal> {
-    let (context, group, epoch) = (broker.context(), request.group_id.as_str(), request.member_epoch);
+    let context = broker.context();
+    let group = request.group_id.as_str();
+    let epoch = request.member_epoch;
     let allowed = broker.caller.may(Permission::group(Operation::Read, group));
     allowed.map_err(|error| Refusal(ResponseError::GroupAuthorizationFailed, error.message))?;
     check_topics(broker, request.subscribed_topic_names.iter().flatten().map(|name| name.as_str()))?;
@@ -64,7 +66,8 @@ async fn exchange(broker: &Broker, client: Client<'_>, request: &Asked) -> Resul
         _ => ask(broker, Beat { as_of, ..beat(broker, &client, request) }).await?,
     };
     if let Answer::Outdated(stored) = answer {
-        let (as_of, subscription) = (catalogue.applied(), Some(subscribe(broker, catalogue, request, stored).await?));
+        let as_of = catalogue.applied();
+        let subscription = Some(subscribe(broker, catalogue, request, stored).await?);
         answer = ask(broker, Beat { as_of, subscription, ..beat(broker, &client, request) }).await?;
     }
     let Answer::Shared(given) = answer else { return Ok(Response::default().with_member_epoch(epoch)) };
@@ -146,7 +149,8 @@ async fn subscribe(
     if subscription.pattern.is_empty() {
         return Ok(look_up(&catalogue, subscription));
     }
-    let (caller, is_open) = (broker.caller.clone(), broker.context().auth().is_open());
+    let caller = broker.caller.clone();
+    let is_open = broker.context().auth().is_open();
     dlog_memory::heavy::run_if(true, async move {
         let names = catalogue.topics().map(|info| info.name.as_str());
         let matches = Pattern::new(&subscription.pattern).and_then(|pattern| pattern.select(names));

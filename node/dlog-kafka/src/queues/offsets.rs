@@ -60,9 +60,8 @@ pub async fn describe(broker: &Broker, request: DescribeShareGroupOffsetsRequest
         let catalogue = broker.context().catalogue();
         for (name, rows) in topics {
             text(out, &name);
-            out.put_slice(
-                uuid(broker, catalogue.topic_by_name(&name).filter(|_| broker.caller.sees_topic(&name))).as_bytes(),
-            );
+            let topic = if broker.caller.sees_topic(&name) { catalogue.topic_by_name(&name) } else { None };
+            out.put_slice(uuid(broker, topic).as_bytes());
             count(out, rows.len());
             for (index, start, lag, code) in rows {
                 out.put_i32(index);

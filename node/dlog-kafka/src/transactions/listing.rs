@@ -37,7 +37,8 @@ fn name(state: State) -> &'static str {
 /// Lists the ids that this node coordinates. Clients ask every node. They are told to ask again
 /// while some ids have no coordinator: Flink would otherwise leave their transactions open.
 pub async fn list(broker: &Broker, request: ListTransactionsRequest) -> ListTransactionsResponse {
-    let (context, filters) = (broker.context(), request.state_filters);
+    let context = broker.context();
+    let filters = request.state_filters;
     let is_named = |state: &State| filters.is_empty() || filters.iter().any(|named| named.as_str() == name(*state));
     let states: Vec<State> = UNFINISHED.into_iter().chain(IDLE).filter(is_named).collect();
     let age_min = Some(request.duration_filter).filter(|ms| *ms >= 0);

@@ -54,7 +54,8 @@ async fn next_epoch(
 
 /// Adds all partitions of the request, or none.
 pub async fn add_partitions(call: &Call<'_>, request: AddPartitionsToTxnRequest) -> AddPartitionsToTxnResponse {
-    let (id, topics) = (request.v3_and_below_transactional_id.as_str(), request.v3_and_below_topics);
+    let id = request.v3_and_below_transactional_id.as_str();
+    let topics = request.v3_and_below_topics;
     let found = resolve(call, id, &topics).await;
     let added = match found.iter().map(|found| found.map(Target::Partition)).collect() {
         Ok(targets) => {
@@ -104,7 +105,8 @@ async fn resolve(
 }
 
 pub async fn add_group(call: &Call<'_>, request: AddOffsetsToTxnRequest) -> AddOffsetsToTxnResponse {
-    let (id, group) = (request.transactional_id.as_str(), request.group_id.as_str());
+    let id = request.transactional_id.as_str();
+    let group = request.group_id.as_str();
     let mut result = check_id(call.broker, Operation::Write, id).await.and_then(|()| {
         let allowed = call.broker.may(Permission::group(Operation::Read, group));
         allowed.map_err(|_| ResponseError::GroupAuthorizationFailed)?;

@@ -149,11 +149,10 @@ pub(crate) async fn execute(
     let outcome =
         context.group_zero.execute(&command, COMMAND_TIMEOUT).await.inspect_err(|error| line.failed(error))?;
     line.answered(!matches!(outcome, CommandOutcome::Rejected(_)));
-    match outcome.answers(&body) {
-        true => Ok(outcome),
-        false => {
-            Err(invalid_argument("the request id was already used for a request of another kind; generate a new one"))
-        }
+    if outcome.answers(&body) {
+        Ok(outcome)
+    } else {
+        Err(invalid_argument("the request id was already used for a request of another kind; generate a new one"))
     }
 }
 

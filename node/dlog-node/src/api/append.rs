@@ -94,7 +94,9 @@ impl Checked {
     pub(super) fn new(catalogue: &Catalogue, topic: &TopicInfo, log: LogId, origin: Origin) -> Checked {
         let bound = SizeLimit { as_of: catalogue.applied(), bytes: topic.settings.bound_bytes() };
         let (append_time, rule, keys, guard, after) = Default::default();
-        let (topic, class, codec) = (topic.topic, topic.settings.size_class(), topic.settings.compression());
+        let class = topic.settings.size_class();
+        let codec = topic.settings.compression();
+        let topic = topic.topic;
         Checked {
             log,
             any_first_sequence: false,
@@ -145,7 +147,8 @@ impl Checked {
         batch: Bytes,
         deadline: Instant,
     ) -> Result<Bytes, NotAdmitted> {
-        let Some(rule) = self.rule.filter(|_| self.origin == Origin::Producer) else {
+        let rule = if self.origin == Origin::Producer { self.rule } else { None };
+        let Some(rule) = rule else {
             return admission::check_records(header, batch, self.origin, self.class, deadline).await;
         };
         let (batch, keys) = admission::check_table_records(header, batch, rule, self.class, deadline).await?;
@@ -402,7 +405,7 @@ impl Submitted {
                     duplicate,
                     high_watermark: self.handle.progress().high_watermark,
                     // A duplicate keeps the time of its first append, which isn't known here.
-                    append_time: self.append_time.filter(|_| !duplicate),
+                    append_time: if duplicate { None } else { self.append_time },
                 }))
             }
             Reply::NotAppended { look_to } => Ok(Err(look_to)),

@@ -31,8 +31,10 @@ pub async fn append(
     caller: &Caller,
     request: CopyRequest,
 ) -> Result<CopyResponse, ErrorDetail> {
-    let (topic, partition) = (TopicRef::try_from(request.topic.clone())?, PartitionIndex(request.partition));
-    let (deadline, find) = (Instant::now() + TIMEOUT, || find(context, caller, &topic, &request));
+    let topic = TopicRef::try_from(request.topic.clone())?;
+    let partition = PartitionIndex(request.partition);
+    let deadline = Instant::now() + TIMEOUT;
+    let find = || find(context, caller, &topic, &request);
     let mut checked = match find() {
         // The caller has just made the change that this node may lack.
         Err(error)
@@ -106,7 +108,8 @@ fn place(request: &CopyRequest) -> Result<Vec<(Offset, Bytes)>, ErrorDetail> {
     if request.batches.len() > BATCHES_MAX {
         return Err(invalid_argument(format!("a copy has at most {BATCHES_MAX} batches in one call")));
     }
-    let (mut placed, mut end) = (Vec::new(), Offset(request.after));
+    let mut placed = Vec::new();
+    let mut end = Offset(request.after);
     for batch in &request.batches {
         let wrong = move |why: &str| invalid_argument(format!("the batch after offset {end} can't be copied: {why}"));
         let header = batch::validate(batch, BatchLimits::HARD).map_err(|error| wrong(&error.to_string()))?;

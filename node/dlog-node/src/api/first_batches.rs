@@ -18,7 +18,10 @@ const FIRST_BATCH_WITHIN: Duration = Duration::from_secs(65);
 
 /// Whether the batch must wait for an earlier one, should the log not know its producer.
 pub fn awaits_first_batch(context: &NodeContext, log: LogId, batch: ProducerSequence) -> bool {
-    let Some(replica) = context.replicas.get(log).filter(|_| batch.base_sequence > 0) else { return false };
+    let Some(replica) = context.replicas.get(log) else { return false };
+    if batch.base_sequence == 0 {
+        return false;
+    }
     let term = replica.progress().term;
     // The first term has no earlier leader.
     term > Term(1)
@@ -29,7 +32,8 @@ pub fn awaits_first_batch(context: &NodeContext, log: LogId, batch: ProducerSequ
 
 /// Whether a producer may have expired, or have been pushed out of a full table.
 fn may_have_forgotten(context: &NodeContext, replica: &ReplicaHandle) -> bool {
-    let (expiry, now) = (context.catalogue().expirations().of_producers(), context.clock.now());
+    let expiry = context.catalogue().expirations().of_producers();
+    let now = context.clock.now();
     let expired =
         context.replicas.timers.lock().replicas.get(&replica.replica.0).map(|it| it.producers.before(expiry, now));
     let shard = &context.shards[shard_of(replica.replica, context.shards.len())];

@@ -369,7 +369,8 @@ impl GroupApi {
         group: String,
         mut answers: impl Stream<Item = Result<v1::JoinGroupResponse, ErrorDetail>> + Send + Unpin + 'static,
     ) -> Joined {
-        let ((reader, receiver), closing) = (mpsc::channel(1), self.closing.clone());
+        let (reader, receiver) = mpsc::channel(1);
+        let closing = self.closing.clone();
         tokio::spawn(async move {
             let passing = async {
                 while let Some(answer) = answers.next().await {

@@ -45,7 +45,8 @@ pub async fn get(
     caller: &Caller,
     request: GetKeyRequest,
 ) -> Result<GetKeyResponse, ErrorDetail> {
-    let (deadline, key) = (deadline(request.timeout_ms), request.key);
+    let deadline = deadline(request.timeout_ms);
+    let key = request.key;
     let partition = |rule: KeyRule| rule.partitioner.partition(&key, rule.partitions);
     let (replica, rule) = find(context, caller, &request.topic.try_into()?, partition).await?;
     table::check_key(&key).map_err(invalid_argument)?;
@@ -62,7 +63,8 @@ pub async fn list(
     caller: &Caller,
     mut request: ListKeysRequest,
 ) -> Result<ListKeysResponse, ErrorDetail> {
-    let (deadline, topic) = (deadline(request.timeout_ms), request.topic.take().try_into()?);
+    let deadline = deadline(request.timeout_ms);
+    let topic = request.topic.take().try_into()?;
     let (replica, rule) = find(context, caller, &topic, |_| request.partition).await?;
     table::check_prefix(&request.prefix).map_err(invalid_argument)?;
     let end = end_of_read(caller, &replica, request.committed, deadline).await?;
@@ -118,10 +120,12 @@ async fn look<T: Send + 'static>(
     deadline: Instant,
     read: impl Fn(&IndexView<'_>) -> Result<T, StorageError> + Clone + Send + 'static,
 ) -> Result<(T, Offset), ErrorDetail> {
-    let (id, mut indexed) = (replica.replica, replica.indexed.subscribe());
+    let id = replica.replica;
+    let mut indexed = replica.indexed.subscribe();
     loop {
         if indexed.borrow_and_update().is_some_and(|coverage| coverage.covers(end)) {
-            let (read, _permit) = (read.clone(), context.memory().reads.acquire().await);
+            let read = read.clone();
+            let _permit = context.memory().reads.acquire().await;
             let found = context.tables.with(move |index| {
                 let view = index.view(id);
                 // The index may have begun again since.
@@ -161,8 +165,12 @@ fn entry_of(view: &IndexView<'_>, key: &Bytes) -> Result<Option<KeyEntry>, Stora
 
 fn page_of(view: &IndexView<'_>, request: &ListKeysRequest, rule: KeyRule) -> Result<ListKeysResponse, StorageError> {
     let at_most = |asked: u32, max: u32| if asked == 0 { max } else { asked.min(max) } as usize;
-    let (limit, bytes_max) = (at_most(request.limit, PAGE_ENTRIES_MAX), at_most(request.max_bytes, PAGE_BYTES_MAX));
-    let (mut page, mut last, mut bytes, mut scanned) = (ListKeysResponse::default(), Bytes::new(), 0, 0);
+    let limit = at_most(request.limit, PAGE_ENTRIES_MAX);
+    let bytes_max = at_most(request.max_bytes, PAGE_BYTES_MAX);
+    let mut page = ListKeysResponse::default();
+    let mut last = Bytes::new();
+    let mut bytes = 0;
+    let mut scanned = 0;
     view.scan(&request.prefix, &request.after, |key, stored| {
         let size = key.len() + if request.values { stored.len() } else { 0 };
         if page.entries.len() >= limit || (bytes > 0 && bytes + size > bytes_max) || scanned >= SCANNED_BYTES_MAX {

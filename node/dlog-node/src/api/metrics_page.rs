@@ -139,7 +139,8 @@ fn queues(samples: &mut Samples, context: &NodeContext, outboxes: &Outboxes) {
 }
 
 fn groups(samples: &mut Samples, context: &NodeContext) {
-    let (lags, now_ms) = (context.groups.lags(), wall_clock().0);
+    let lags = context.groups.lags();
+    let now_ms = wall_clock().0;
     for lag in lags.iter().take(GROUP_LAGS_MAX) {
         let labels = || vec![("group", lag.group.clone()), ("topic", lag.topic.clone())];
         // An unknown number has no sample.
@@ -217,11 +218,13 @@ fn disks(samples: &mut Samples, context: &NodeContext) {
         samples.whole(families::JOURNAL_DISK_FREE, free);
     }
     for (number, shard) in context.shards.iter().enumerate() {
-        let (number, sizes) = (number.to_string(), shard.sync_times.sizes());
+        let number = number.to_string();
+        let sizes = shard.sync_times.sizes();
         samples.labelled(families::JOURNAL_BYTES, "shard", number.clone(), sizes.journal_bytes);
         samples.labelled(families::JOURNAL_FILES, "shard", number.clone(), sizes.journal_files as u64);
         samples.labelled(families::DATA_BYTES, "shard", number.clone(), sizes.segments.data_bytes);
-        let (state, load) = (shard.disk_health.state(), shard.disk_health.load());
+        let state = shard.disk_health.state();
+        let load = shard.disk_health.load();
         samples.add(families::DISK_SATURATION, vec![("shard", number.clone())], Value::Real(load.saturation));
         samples.labelled(families::DISK_LIMITED, "shard", number.clone(), load.is_the_limit().into());
         samples.labelled(families::WRITTEN_ONCE, "shard", number.clone(), load.logs_written_once as u64);
@@ -238,7 +241,9 @@ fn replicas(samples: &mut Samples, context: &NodeContext) {
     }
     let catalogue = context.catalogue();
     let all = context.replicas.all();
-    let (mut led, mut leaderless, mut under_replicated) = (0, 0, 0);
+    let mut led = 0;
+    let mut leaderless = 0;
+    let mut under_replicated = 0;
     for (place, handle) in all.iter().enumerate() {
         let progress = handle.progress();
         led += u64::from(progress.role == Role::Leader);
@@ -278,7 +283,8 @@ fn members(status: &Status) -> (u64, u64) {
 /// The series of one replica. `leads` is its status if it is the leader.
 fn partition(samples: &mut Samples, catalogue: &Catalogue, handle: &ReplicaHandle, leads: Option<&Status>) {
     let labels = labels_of(catalogue, handle.log);
-    let (progress, reader) = (handle.progress(), handle.reader());
+    let progress = handle.progress();
+    let reader = handle.reader();
     let log_start = reader.map_or(Offset::ZERO, |reader| reader.log_start());
     let whole = [
         (families::LEADER, u64::from(progress.role == Role::Leader)),
@@ -357,7 +363,8 @@ fn connections(samples: &mut Samples, metrics: &Metrics) {
 }
 
 fn traffic(samples: &mut Samples, metrics: &Metrics) {
-    let (produced, consumed) = (&metrics.produced, &metrics.consumed);
+    let produced = &metrics.produced;
+    let consumed = &metrics.consumed;
     for (family, count) in [
         (families::PRODUCE_BATCHES, &produced.batches),
         (families::PRODUCE_RECORDS, &produced.records),

@@ -99,7 +99,8 @@ impl Asked {
         request: &ListOffsetsInput,
         deadline: Instant,
     ) -> Result<PartitionOffsets, ErrorDetail> {
-        let (isolation, is_confirmed) = (request.isolation, self.answer.is_some());
+        let isolation = request.isolation;
+        let is_confirmed = self.answer.is_some();
         let high_watermark = match self.answer {
             Some(answer) => answer.answer(deadline).await?,
             None => self.handle.progress().high_watermark,

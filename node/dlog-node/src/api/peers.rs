@@ -111,7 +111,10 @@ impl PeerApi {
         let unknown = || {
             ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Service, format!("node {from} is unknown or removed"))
         };
-        self.auth.admit_node(transport, Some(name.filter(|_| !catalogue.was_removed(from)).ok_or_else(unknown)?))
+        if catalogue.was_removed(from) {
+            return Err(unknown());
+        }
+        self.auth.admit_node(transport, Some(name.ok_or_else(unknown)?))
     }
 }
 

@@ -22,9 +22,10 @@ async fn gather(context: &Arc<NodeContext>, with_callers: bool, within: Duration
     for node in context.catalogue().nodes().map(|info| info.node) {
         let context = Arc::clone(context);
         asked.spawn(async move {
-            let report = match node == context.node_id() {
-                true => Some(context.auth.report(node.0, with_callers)),
-                false => context.peers.access_report(node, with_callers, within).await.ok(),
+            let report = if node == context.node_id() {
+                Some(context.auth.report(node.0, with_callers))
+            } else {
+                context.peers.access_report(node, with_callers, within).await.ok()
             };
             (node, report.filter(|report| report.node_id == node.0))
         });
@@ -42,12 +43,12 @@ pub fn who_am_i(context: &NodeContext, caller: &Caller) -> v1::WhoAmIResponse {
     let roles = [("admin", Permission::ADMIN), ("operator", Permission::OPERATOR), ("viewer", Permission::VIEWER)];
     let role = roles.into_iter().find(|(_, permission)| caller.has(*permission)).map_or("", |(role, _)| role);
     let is_user = !caller.is_anonymous() && caller.fingerprint().is_none();
-    let users = [caller.name(), EVERY_USER].into_iter().filter(|_| is_user);
+    let users: &[&str] = if is_user { &[caller.name(), EVERY_USER] } else { &[] };
     v1::WhoAmIResponse {
         closed: !context.auth.is_open(),
         user: caller.name().to_owned(),
         role: role.to_owned(),
-        grants: users.flat_map(|user| catalogue.access().grants_of(user)).map(v1::Grant::from).collect(),
+        grants: users.iter().flat_map(|user| catalogue.access().grants_of(user)).map(v1::Grant::from).collect(),
     }
 }
 
@@ -55,7 +56,8 @@ pub fn who_am_i(context: &NodeContext, caller: &Caller) -> v1::WhoAmIResponse {
 pub async fn describe_access(context: &Arc<NodeContext>) -> v1::DescribeAccessResponse {
     let reports = gather(context, true, REPORT_TIMEOUT).await;
     let catalogue = context.catalogue();
-    let (access, reports) = (catalogue.access(), || reports.values().flatten());
+    let access = catalogue.access();
+    let reports = || reports.values().flatten();
     let token = |token: &TokenInfo| v1::TokenDescription {
         id: token.id.clone(),
         user: token.user.clone(),

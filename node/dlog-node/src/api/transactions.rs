@@ -56,7 +56,8 @@ pub async fn ask(
         _ => caller.may(Permission::transactional_id(Operation::Write, id))?,
     }
     check_enabled(context).await?;
-    let (coordinator, most) = (coordinator_of(id), context.config.transaction_timeout_max);
+    let coordinator = coordinator_of(id);
+    let most = context.config.transaction_timeout_max;
     if matches!(&request, Request::Init { timeout, .. } if timeout.is_zero() || *timeout > most) {
         return Ok(Err(TransactionError::InvalidTimeout(most)));
     }

@@ -43,7 +43,8 @@ impl Caller {
             None => {
                 make_room(&mut checked);
                 checked.insert(key, None);
-                let (stranger, auth) = (self.clone(), Arc::clone(&self.auth));
+                let stranger = self.clone();
+                let auth = Arc::clone(&self.auth);
                 tokio::spawn(async move {
                     let result = stranger.with_password(user, password).await.map(|caller| caller.login);
                     lock(&auth.checked).entry(key).and_modify(|waiting| *waiting = Some(result));

@@ -155,7 +155,8 @@ impl Caller {
 
     /// The refusal of a token that came with another name than its user's.
     pub fn refuse_other_name(&self) -> ErrorDetail {
-        let (id, owner) = (self.login_id(), self.name());
+        let id = self.login_id();
+        let owner = self.name();
         self.refuse_login(format!("token {id} belongs to user {owner}: use that as the user name"))
     }
 
@@ -212,7 +213,8 @@ impl Caller {
     }
 
     fn find(&self, token: &Token, may_be_stale: bool) -> Result<Arc<TokenInfo>, ErrorDetail> {
-        let (id, rules) = (token.id(), self.auth.rules.borrow());
+        let id = token.id();
+        let rules = self.auth.rules.borrow();
         if self.is_plain {
             return Err(self.refuse_login(format!(
                 "token {id} was sent without TLS, so others may have read it: dlog token revoke {id}"

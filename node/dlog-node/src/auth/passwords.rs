@@ -75,7 +75,8 @@ impl Caller {
         }
         self.check_budget(&user)?;
         let judge = move || {
-            let (access, is_exposed) = (self.access_by_any_transport(false)?, self.is_plain);
+            let access = self.access_by_any_transport(false)?;
+            let is_exposed = self.is_plain;
             let fitting = |mechanism| {
                 let (credential, login) = credential(&access, &user, mechanism, is_exposed);
                 credential.fits(password.as_bytes()).then_some(login).flatten()
@@ -119,13 +120,14 @@ impl Challenged {
     /// # Errors
     /// `unauthenticated`; `unavailable` if the proof isn't judged, so that the client comes again.
     pub fn finish(self, second: &[u8]) -> Result<(Caller, String), ErrorDetail> {
-        let (access, user) = (self.stranger.access_by_any_transport(false)?, &self.exchange.user);
+        let access = self.stranger.access_by_any_transport(false)?;
+        let user = &self.exchange.user;
         let (present, login) = credential(&access, user, self.credential.mechanism, false);
         let signature = self.exchange.finish(&self.credential, second);
         if signature.is_some() && present.stored_key != self.credential.stored_key {
             return Err(try_again("the password has changed during the login"));
         }
-        let caller = self.stranger.judge(&access, user, || login.filter(|_| signature.is_some()))?;
+        let caller = self.stranger.judge(&access, user, || if signature.is_some() { login } else { None })?;
         Ok((caller, signature.unwrap_or_default()))
     }
 }

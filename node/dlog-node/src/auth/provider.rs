@@ -81,7 +81,8 @@ impl Provider {
 
     pub(super) fn verify(&self, jwt: &str, now_ms: i64) -> Result<Arc<Claims>, Refusal> {
         require(jwt.len() <= JWT_BYTES_MAX, "has more than 12 KiB")?;
-        let (keys, hash): (_, [u8; 32]) = (Arc::clone(&lock(&self.keys)), Sha256::digest(jwt).into());
+        let keys = Arc::clone(&lock(&self.keys));
+        let hash: [u8; 32] = Sha256::digest(jwt).into();
         if let Some(known) = lock(&keys.verified).get(&hash).filter(|known| now_ms < known.expires_ms) {
             return Ok(Arc::clone(known));
         }
@@ -139,9 +140,12 @@ impl Provider {
     /// Takes the keys of a read that began when these ids were `wanted`.
     fn replace_keys(&self, all: Vec<Key>, wanted: HashSet<KeyId>) {
         let mut keys = lock(&self.keys);
-        let earlier = keys.settled.iter().copied().filter(|_| keys.settled.len() < MISSING_MAX);
-        let settled = wanted.into_iter().chain(earlier).chain(keys.all.iter().map(|key| key_id(key.id.as_deref())));
-        *keys = Arc::new(Keys { all, settled: settled.collect(), verified: Mutex::default() });
+        let mut settled = Vec::from_iter(wanted);
+        if keys.settled.len() < MISSING_MAX {
+            settled.extend(&keys.settled);
+        }
+        settled.extend(keys.all.iter().map(|key| key_id(key.id.as_deref())));
+        *keys = Arc::new(Keys { all, settled: settled.into_iter().collect(), verified: Mutex::default() });
     }
 }
 

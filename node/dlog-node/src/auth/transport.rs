@@ -62,7 +62,8 @@ impl Transport {
         } else {
             Holder::Nobody
         };
-        let (until_ms, verified_at) = (fields.until.as_millisecond(), AtomicU64::new(0));
+        let until_ms = fields.until.as_millisecond();
+        let verified_at = AtomicU64::new(0);
         Transport::Certified(Arc::new(PeerCertificate { chain, holder, until_ms, verified_at }))
     }
 
@@ -86,9 +87,10 @@ impl PeerCertificate {
     }
 
     fn is_trusted_by(&self, own: &Certificates) -> bool {
-        match self.is_of_users_ca() {
-            true => own.users_ca.as_ref().is_some_and(|ca| check_caller(ca, &self.chain).is_ok()),
-            false => own.peers.verify(&self.chain).is_ok(),
+        if self.is_of_users_ca() {
+            own.users_ca.as_ref().is_some_and(|ca| check_caller(ca, &self.chain).is_ok())
+        } else {
+            own.peers.verify(&self.chain).is_ok()
         }
     }
 

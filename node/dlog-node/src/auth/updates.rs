@@ -11,7 +11,8 @@ impl Auth {
     /// Takes users, grants and revocations from the catalogue of the node with this identity.
     pub(crate) fn take_catalogue(&self, catalogue: &Catalogue, identity: &Identity) {
         let own = catalogue.node(identity.node).filter(|info| info.is_registered());
-        let (access, is_current) = (catalogue.access(), own.is_some_and(|info| info.boot >= identity.boot.number));
+        let access = catalogue.access();
+        let is_current = own.is_some_and(|info| info.boot >= identity.boot.number);
         let has_changed = self.rules.send_if_modified(|rules| {
             let is_current = is_current && !self.awaits_users();
             let mode = match () {

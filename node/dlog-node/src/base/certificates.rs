@@ -108,7 +108,8 @@ impl Files {
     fn fit_together(&self, dir: &Path, node: &str) -> anyhow::Result<Certificates> {
         let Files { ca, certificate, key, web, users_ca } = self;
         let chain = Chain::from_pem(certificate)?;
-        let (Fields { from, until, names, .. }, now) = (Fields::of(&chain)?, Timestamp::now());
+        let Fields { from, until, names, .. } = Fields::of(&chain)?;
+        let now = Timestamp::now();
         ensure!(
             (from..until).contains(&now),
             "the certificate is valid from {from} to {until}, but the time here is {now:.0}: check the clock (date \
@@ -157,7 +158,8 @@ impl Files {
 
 /// A users' CA that `ca.crt` has, or has signed, could issue the certificates of admins and nodes.
 fn check_apart(ca: &[u8], users_ca: &[u8]) -> anyhow::Result<()> {
-    let (own, own_fields) = (tls::certificates(CA, ca)?, Fields::of_all(ca)?);
+    let own = tls::certificates(CA, ca)?;
+    let own_fields = Fields::of_all(ca)?;
     let is_same = tls::certificates("the file", users_ca)?.iter().any(|one| own.contains(one));
     let is_below = |one: &Fields| !one.is_self_signed() && own_fields.iter().any(|own| own.subject == one.issuer);
     ensure!(

@@ -64,7 +64,8 @@ impl Handles {
         let part = |of_sixteen: u64| usize::try_from(shared / 16 * of_sixteen).unwrap_or(usize::MAX);
         let clients = part(8).min(limits::CONNECTIONS_MAX);
         let kafka = (part(8) - clients).min(KAFKA_MAX);
-        let (peers, operators) = (part(2).min(PEERS_MAX), part(1).min(OPERATORS_MAX));
+        let peers = part(2).min(PEERS_MAX);
+        let operators = part(1).min(OPERATORS_MAX);
         let rest = usize::try_from(shared).unwrap_or(usize::MAX) - clients - kafka - peers - operators;
         let index = u16::try_from(rest / 4).unwrap_or(u16::MAX).min(INDEX_MAX);
         // If there are plenty, half stay free. So if an operator sees few free handles, there are
@@ -86,7 +87,8 @@ pub(crate) fn append_streams(limit: u64, shards: usize) -> usize {
 /// Tells the operator if a limit of `max` descriptors reduces what the node can serve.
 pub(crate) fn warn_if_few(max: u64, handles: &Handles) {
     if max < HANDLES_WANTED {
-        let (connections, files) = (handles.clients, handles.files);
+        let connections = handles.clients;
+        let files = handles.files;
         let advice = "the node has few file handles, which limits connections and open files: raise the hard limit \
             (ulimit -Hn)";
         tracing::warn!(max, wanted = HANDLES_WANTED, connections, files, "{advice}");

@@ -47,7 +47,8 @@ pub fn with_dirs<T>(
 /// Creates and locks the folder.
 pub(crate) fn prepare(config: &NodeConfig) -> anyhow::Result<Option<DirectoryLock>> {
     let Some(dir) = &config.journal_dir else { return Ok(None) };
-    let (journals, data) = (std::path::absolute(dir)?, std::path::absolute(&config.data_dir)?);
+    let journals = std::path::absolute(dir)?;
+    let data = std::path::absolute(&config.data_dir)?;
     if journals != data && (journals.starts_with(&data) || data.starts_with(&journals)) {
         return Err(StartError::Settings("--journal-dir and --data-dir must not be inside each other".into()).into());
     }

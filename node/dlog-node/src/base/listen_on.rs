@@ -163,7 +163,8 @@ impl ListenOn {
 
     /// On failure, returns the address that is in use or, if none can be bound, one of them.
     async fn try_bind(&self, flag: &str) -> Result<Vec<TcpListener>, (SocketAddr, io::Error)> {
-        let (mut listeners, mut refused) = (Vec::new(), None);
+        let mut listeners = Vec::new();
+        let mut refused = None;
         let mut port = self.addresses[0].port();
         for mut address in self.addresses.iter().copied() {
             address.set_port(port);

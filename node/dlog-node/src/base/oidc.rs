@@ -128,7 +128,8 @@ impl OidcConfig {
         }
         // This reads the system's CAs from the disk.
         let client = tokio::task::spawn_blocking(|| builder.build()).await??;
-        let (mut response, mut body) = (client.get(url.clone()).send().await?, Vec::new());
+        let mut response = client.get(url.clone()).send().await?;
+        let mut body = Vec::new();
         ensure!(response.status().is_success(), "{url} answers with {}", response.status());
         while let Some(chunk) = response.chunk().await? {
             body.extend_from_slice(&chunk);

@@ -19,7 +19,9 @@ pub fn check_writable(dir: &Path) -> anyhow::Result<()> {
     if !found.is_dir() || access(nearest, Access::WRITE_OK | Access::EXEC_OK) != Err(Errno::ACCESS) {
         return Ok(());
     }
-    let (user, group, shown) = (getuid().as_raw(), getgid().as_raw(), dir.display());
+    let user = getuid().as_raw();
+    let group = getgid().as_raw();
+    let shown = dir.display();
     bail!(
         "can't write to {shown}: Permission denied. This process runs as user {user} and group {group}, and {} belongs \
          to user {} and group {}, with mode {:04o}\n\

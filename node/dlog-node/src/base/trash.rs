@@ -82,7 +82,8 @@ impl Trash {
         if !found.is_file() || found.nlink() > 1 || self.disk.is_held(&former_path) {
             return Ok(());
         }
-        let (file, mut left) = (File::options().write(true).open(entry.path())?, found.len());
+        let file = File::options().write(true).open(entry.path())?;
+        let mut left = found.len();
         while left > 0 && self.disk.free_bytes()? >= self.scarce_below && pause() {
             left = left.saturating_sub(step.max(TRASH_ABOVE_BYTES));
             file.set_len(left)?;

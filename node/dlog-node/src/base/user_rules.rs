@@ -102,7 +102,9 @@ impl Rule {
             Rule::CommonName => certificate.common_name.clone(),
             Rule::Uri => {
                 let mut uris = certificate.names.iter().filter(|name| name.contains("://"));
-                uris.next().filter(|_| uris.next().is_none()).cloned()
+                let first = uris.next();
+                let is_the_only_one = uris.next().is_none();
+                if is_the_only_one { first.cloned() } else { None }
             }
             Rule::Subject => Some(subject.clone()),
             Rule::Replace { pattern, replacement, case } => {

@@ -61,7 +61,8 @@ fn unavailable(text: String) -> ErrorDetail {
 
 /// A node that can't be reached from here must not become a member.
 async fn try_address(context: &NodeContext, request: &JoinRequest) -> Result<(), ErrorDetail> {
-    let (address, asked) = (&request.peer_address, &context.config.name);
+    let address = &request.peer_address;
+    let asked = &context.config.name;
     let call = async {
         let tls = context.auth.tls_to_peers();
         let channel = pool::connect(address, tls.as_ref()).await?;

@@ -40,7 +40,7 @@ pub async fn keep_asking(context: Arc<NodeContext>) {
         let warning = warning(&context, &waiting);
         waited = if warning.is_some() { waited + 1 } else { 0 };
         *context.replicas.retention_waits.lock().expect("no holder panics") =
-            warning.filter(|_| waited >= ROUNDS_UNTIL_WARNING);
+            if waited >= ROUNDS_UNTIL_WARNING { warning } else { None };
         tokio::time::sleep(ASK_EVERY).await;
     }
 }
@@ -73,9 +73,10 @@ async fn ask(context: &Arc<NodeContext>, reviews: bool) -> Vec<LogId> {
     for (node, asked) in by_node {
         let context = Arc::clone(context);
         calls.spawn(async move {
-            match node == context.node_id() {
-                true => opinions(&context, &asked),
-                false => context.peers.ages(node, asked, REPORT_TIMEOUT).await.unwrap_or_default(),
+            if node == context.node_id() {
+                opinions(&context, &asked)
+            } else {
+                context.peers.ages(node, asked, REPORT_TIMEOUT).await.unwrap_or_default()
             }
         });
     }
@@ -100,7 +101,9 @@ async fn ask(context: &Arc<NodeContext>, reviews: bool) -> Vec<LogId> {
 fn questions(context: &NodeContext, reviews: bool) -> Vec<Question> {
     // Nodes of the release before can't answer, so until then each replica trusts its own times.
     let asks_others = context.catalogue().level() >= LEVEL_OF_AGES;
-    let (now, agreed, mut room) = (context.clock.now(), context.clock_agreement.wall_clock(), ENDS_PER_ROUND);
+    let now = context.clock.now();
+    let agreed = context.clock_agreement.wall_clock();
+    let mut room = ENDS_PER_ROUND;
     let question = |handle: Arc<ReplicaHandle>| {
         let progress = handle.progress();
         if progress.read_bound <= progress.log_start
@@ -110,7 +113,8 @@ fn questions(context: &NodeContext, reviews: bool) -> Vec<Question> {
         }
         let voters = if asks_others { context.voters_of(&handle)? } else { vec![context.node_id()] };
         // The clean part's end first: a pass that ends in between must make no segment look like a span.
-        let (clean_to, segments) = (handle.reader()?.compaction().to(), handle.reader()?.segments()?);
+        let clean_to = handle.reader()?.compaction().to();
+        let segments = handle.reader()?.segments()?;
         let mut ends = handle.change_ages(|ages| {
             let mut ends = ages.questions(&segments, progress.read_bound, majority(voters.len()), wall_clock());
             // A compacted span stores confirmed times, so there is no need to ask the others.

@@ -38,7 +38,9 @@ impl CleanerThread {
     /// Starts the thread. Call it inside the runtime.
     pub fn spawn(context: &Arc<NodeContext>) -> std::io::Result<CleanerThread> {
         let stops = Arc::new(AtomicBool::new(false));
-        let (shared, runtime, stop) = (Arc::clone(context), Handle::current(), Arc::clone(&stops));
+        let shared = Arc::clone(context);
+        let runtime = Handle::current();
+        let stop = Arc::clone(&stops);
         let run = move || Cleaners::new(shared, runtime).run(&stop);
         let thread = thread::Builder::new().name("dlog-cleaner".to_owned()).spawn(run)?;
         let _ = context.replicas.cleaner.set(thread.thread().clone());
@@ -98,7 +100,8 @@ impl Cleaners {
         // Producers come first when the processors are busy. Only on Linux is this per thread.
         #[cfg(target_os = "linux")]
         let _ = rustix::process::nice(5);
-        let (mut next_check, mut next_retry) = (Instant::now(), Instant::now());
+        let mut next_check = Instant::now();
+        let mut next_retry = Instant::now();
         while !stops.load(Ordering::Acquire) {
             let now = Instant::now();
             if now >= next_check && self.queue.is_empty() {
@@ -112,11 +115,14 @@ impl Cleaners {
                 urgent.append(&mut self.requested);
             }
             urgent.into_iter().for_each(|log| self.queue.push_front(log));
-            let wait = match self.take_turns() {
-                true => self.pace.pause(self.context.clock.now()),
-                false if !self.passes.is_empty() => POLL_EVERY,
-                false if !self.requested.is_empty() => REQUESTED_EVERY,
-                false => next_check.saturating_duration_since(Instant::now()),
+            let wait = if self.take_turns() {
+                self.pace.pause(self.context.clock.now())
+            } else if !self.passes.is_empty() {
+                POLL_EVERY
+            } else if !self.requested.is_empty() {
+                REQUESTED_EVERY
+            } else {
+                next_check.saturating_duration_since(Instant::now())
             };
             thread::park_timeout(wait);
         }
@@ -161,7 +167,8 @@ impl Cleaners {
             may_be_large: self.passes.values().all(|bytes| *bytes <= large),
             small_bytes: large.saturating_sub(self.passes.values().filter(|bytes| **bytes <= large).sum()),
         };
-        let (began, led) = (self.context.clock.now(), self.logs.get_mut(&log).expect("just renewed"));
+        let began = self.context.clock.now();
+        let led = self.logs.get_mut(&log).expect("just renewed");
         let step = led.step(&handle, &turn);
         self.passes.extend(led.pass_bytes().map(|bytes| (log, bytes)));
         if led.is_about_to_begin(self.context.clock.now()) {

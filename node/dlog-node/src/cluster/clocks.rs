@@ -26,7 +26,8 @@ pub async fn compare(context: Arc<NodeContext>) {
         let asked = wall_clock();
         let reports = gather(&context, &request).await;
         let answered = wall_clock();
-        let (own, catalogue) = (context.node_id(), context.catalogue());
+        let own = context.node_id();
+        let catalogue = context.catalogue();
         let counts = |node| node != own && catalogue.node(node).is_some_and(|info| !info.is_awaited);
         let others: Vec<Option<TimestampMs>> = reports
             .into_iter()
@@ -56,10 +57,12 @@ fn verdict_of(own: (TimestampMs, TimestampMs), others: &[Option<TimestampMs>]) -
     let distances: Vec<u64> = others.iter().flatten().map(|other| ahead_ms(own, *other).unsigned_abs()).collect();
     let same = 1 + distances.iter().filter(|ms| **ms <= SAME_MS).count();
     let greatest = distances.into_iter().max().unwrap_or(0);
-    match 2 * same > others.len() + 1 {
-        true => Verdict::Agrees,
-        false if greatest > SAME_MS => Verdict::Differs(greatest),
-        false => Verdict::Unknown,
+    if 2 * same > others.len() + 1 {
+        Verdict::Agrees
+    } else if greatest > SAME_MS {
+        Verdict::Differs(greatest)
+    } else {
+        Verdict::Unknown
     }
 }
 

@@ -44,7 +44,10 @@ pub async fn keep_comparing(context: Arc<NodeContext>) {
 /// Compares one log with its other replicas, if it is led here.
 async fn compare(context: &NodeContext, handle: &ReplicaHandle) {
     let progress = handle.progress();
-    let Some(reader) = handle.reader().filter(|_| progress.role == Role::Leader) else { return };
+    let Some(reader) = handle.reader() else { return };
+    if progress.role != Role::Leader {
+        return;
+    }
     let points = comparison_points(reader, progress.commit);
     let catalogue = context.catalogue();
     let others = match catalogue.partition_of_log(handle.log) {
@@ -90,7 +93,8 @@ async fn compare_with(
         context.metrics.compared_ranges.add(answer.digests.len() as u64);
         if let Some(differs) = first_difference(&mut same, points, &answer.digests) {
             let names = &context.replicas.names;
-            let (partition, node_name) = (names.of_log(handle.log), names.of_node(node));
+            let partition = names.of_log(handle.log);
+            let node_name = names.of_node(node);
             tracing::error!(partition, node = node_name, %same, %differs, "this node's replica and that of another node differ");
             return Ok(Some(Difference { node, same, differs }));
         }

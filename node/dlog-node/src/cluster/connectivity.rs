@@ -23,7 +23,8 @@ const CHECKS_PER_TRANSFER: u32 = 4;
 
 /// Runs until the node stops.
 pub async fn keep_watching(context: Arc<NodeContext>) {
-    let (mut lag, mut missed_for) = (CatalogueLag::default(), BTreeMap::<NodeId, u32>::new());
+    let mut lag = CatalogueLag::default();
+    let mut missed_for = BTreeMap::<NodeId, u32>::new();
     let mut impaired_for = 0;
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
@@ -54,7 +55,8 @@ fn publish(context: &NodeContext, is_behind: bool, cut: BTreeSet<NodeId>) {
 }
 
 fn hand_over(context: &NodeContext, connectivity: &Connectivity) {
-    let (catalogue, names) = (context.catalogue(), &context.replicas.names);
+    let catalogue = context.catalogue();
+    let names = &context.replicas.names;
     let avoided = context.links.avoided(context.clock.now());
     for shard in &context.shards {
         let statuses = shard.status.lock().expect("no holder panics");

@@ -25,7 +25,8 @@ impl NodeContext {
     /// # Errors
     /// `unavailable` if there is a majority, and this node hasn't caught up with it by then.
     pub async fn until_informed(&self) -> Result<(), ErrorDetail> {
-        let (deadline, mut registered) = (Instant::now() + FIRST_MOMENTS, self.registered.clone());
+        let deadline = Instant::now() + FIRST_MOMENTS;
+        let mut registered = self.registered.clone();
         let start = Instant::from_std(self.running_since);
         for until in [start + TOGETHER, start + FIRST_MOMENTS, deadline] {
             let _ = timeout_at(until, registered.wait_for(|registered| *registered)).await;
@@ -40,7 +41,7 @@ impl NodeContext {
     /// Whether another node leads group 0. A leader itself can't be behind, even if its disk is too
     /// full for its registration. And nobody catches up with the other side of a fork.
     fn hears_of_leader(&self) -> bool {
-        let replica = self.replicas.get(LogId::GROUP_ZERO).filter(|_| !self.has_forked());
+        let replica = if self.has_forked() { None } else { self.replicas.get(LogId::GROUP_ZERO) };
         let leader = replica.and_then(|replica| replica.progress().leader);
         leader.is_some_and(|leader| leader.node() != self.node_id())
     }

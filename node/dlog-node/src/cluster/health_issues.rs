@@ -74,7 +74,8 @@ pub fn compacted_here(context: &NodeContext) -> impl Iterator<Item = (LogId, Com
 
 /// Warnings for partitions that compaction doesn't keep small.
 fn compaction(context: &NodeContext) -> Vec<NodeTrouble> {
-    let (mut stalled, mut keeping) = (Vec::new(), Vec::new());
+    let mut stalled = Vec::new();
+    let mut keeping = Vec::new();
     for (log, status) in compacted_here(context) {
         let subject = || context.name_of_log(log);
         if stalled.len() < REASONS_PER_CODE_MAX {
@@ -139,7 +140,9 @@ fn oversized(context: &NodeContext) -> Vec<NodeTrouble> {
 }
 
 fn certificate_ends(context: &NodeContext) -> Option<NodeTrouble> {
-    let (name, certificates, now) = (&context.config.name, context.auth.certificates()?, Timestamp::now());
+    let name = &context.config.name;
+    let certificates = context.auth.certificates()?;
+    let now = Timestamp::now();
     let is_warning = |end: &End| end.is_unhealthy_from.is_none_or(|from| now < from);
     let end =
         certificates.ends.iter().filter(|end| end.warns_from < now).min_by_key(|end| (is_warning(end), end.at))?;
@@ -219,7 +222,8 @@ fn tokens_end(context: &NodeContext) -> Vec<NodeTrouble> {
     if context.replicas.get(LogId::GROUP_ZERO).is_none_or(|replica| replica.progress().role != Role::Leader) {
         return Vec::new();
     }
-    let (catalogue, now) = (context.catalogue(), Timestamp::now());
+    let catalogue = context.catalogue();
+    let now = Timestamp::now();
     let soon = now.as_millisecond()..(now + WARN_AHEAD).as_millisecond();
     let health_issues = catalogue.access().tokens().filter_map(|token| {
         let end = token.expires_ms.filter(|end| soon.contains(end) && !token.is_revoked)?;

@@ -34,7 +34,8 @@ const SHORTAGES: [&str; 2] = ["No space left on device", "Too many open files"];
 type Tasks = BTreeMap<ReplicaId, (DropGuard, JoinHandle<()>)>;
 
 pub async fn run(context: Arc<NodeContext>) {
-    let (mut catalogue, mut rebuild_at) = (context.catalogue.clone(), Instant::now());
+    let mut catalogue = context.catalogue.clone();
+    let mut rebuild_at = Instant::now();
     loop {
         let failure = keep_open(&context).await.err();
         context.tables.set_trouble(failure.clone());
@@ -49,7 +50,8 @@ pub async fn run(context: Arc<NodeContext>) {
             tokio::time::sleep_until(rebuild_at).await;
             rebuild_at = Instant::now() + REBUILD_EVERY;
         }
-        let (tables, path) = (Arc::clone(&context.tables), context.config.data_dir.join(FOLDER));
+        let tables = Arc::clone(&context.tables);
+        let path = context.config.data_dir.join(FOLDER);
         let removed = spawn_blocking(move || {
             tables.set(None);
             let removed = if is_kept { Ok(()) } else { std::fs::remove_dir_all(path) };
@@ -69,7 +71,9 @@ async fn keep_open(context: &Arc<NodeContext>) -> Result<(), String> {
     if replicas_of_tables(context, &context.catalogue()).is_empty() {
         return Ok(());
     }
-    let (tables, path, cluster) = (context.tables.clone(), context.config.data_dir.join(FOLDER), context.cluster_id());
+    let tables = context.tables.clone();
+    let path = context.config.data_dir.join(FOLDER);
+    let cluster = context.cluster_id();
     let files = context.config.handles().map_err(|error| error.to_string())?.index;
     let opened =
         spawn_blocking(move || KeyIndex::open(&path, cluster, files).map(|index| tables.set(Some(index)))).await;
@@ -77,10 +81,14 @@ async fn keep_open(context: &Arc<NodeContext>) -> Result<(), String> {
     context.tables.set_trouble(None);
     let mut upkeep = JoinSet::new();
     upkeep.spawn(upkeep::run(Arc::clone(context)));
-    let (mut catalogue, mut failure) = (context.catalogue.clone(), context.tables.failure.subscribe());
-    let (mut tasks, turns, mut is_first) = (Tasks::new(), Arc::new(Semaphore::new(TURNS)), true);
+    let mut catalogue = context.catalogue.clone();
+    let mut failure = context.tables.failure.subscribe();
+    let mut tasks = Tasks::new();
+    let turns = Arc::new(Semaphore::new(TURNS));
+    let mut is_first = true;
     loop {
-        let (known, error) = (catalogue.borrow_and_update().clone(), failure.borrow_and_update().clone());
+        let known = catalogue.borrow_and_update().clone();
+        let error = failure.borrow_and_update().clone();
         let wanted = if error.is_none() { replicas_of_tables(context, &known) } else { BTreeMap::new() };
         let ended =
             Vec::from_iter(tasks.extract_if(.., |replica, _| !wanted.contains_key(replica)).map(|(_, (_, task))| task));

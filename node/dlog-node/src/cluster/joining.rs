@@ -162,9 +162,12 @@ pub async fn check_cluster(
     identity: &Identity,
 ) -> anyhow::Result<()> {
     let Neighbours { clusters, .. } = Neighbours::ask(state, &listed_addresses(config)).await;
-    let Some((other, nodes)) = clusters.first_key_value().filter(|_| !clusters.contains_key(&identity.cluster)) else {
+    let Some((other, nodes)) = clusters.first_key_value() else {
         return Ok(());
     };
+    if clusters.contains_key(&identity.cluster) {
+        return Ok(());
+    }
     let flag = if config.join.is_empty() { "--initial-cluster" } else { "--join" };
     let alone = match &identity.bootstrap[..] {
         [only] if only.directory == identity.directory => {

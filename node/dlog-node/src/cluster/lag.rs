@@ -63,8 +63,10 @@ pub async fn measure(context: &Arc<NodeContext>) -> (Arc<Vec<TopicLag>>, Vec<Str
         (committed(offsets.iter().cloned()), Activity::new(offsets, empty_since_ms))
     };
     let (mut known, mut activity) = tokio::task::spawn_blocking(read).await.unwrap_or_default();
-    let (subscribed, catalogue) = (subscribed(context).await, context.catalogue());
-    let (mut unknown, mut queues) = (Vec::new(), Queues::new());
+    let subscribed = subscribed(context).await;
+    let catalogue = context.catalogue();
+    let mut unknown = Vec::new();
+    let mut queues = Queues::new();
     for (group, subscription) in subscribed {
         activity.note_members(&group, subscription.as_ref().map(|(topics, _)| topics));
         let Some((topics, partitions)) = subscription else {
@@ -135,7 +137,8 @@ fn committed(positions: impl Iterator<Item = (String, Partition, CommittedOffset
 /// The offsets whose unread records [`sum`] needs. A partition that a group hasn't begun is unread
 /// from offset 0.
 fn places(catalogue: &Catalogue, committed: &Committed) -> BTreeSet<Place> {
-    let (mut places, mut with_unstarted) = (BTreeSet::new(), BTreeSet::new());
+    let mut places = BTreeSet::new();
+    let mut with_unstarted = BTreeSet::new();
     for ((_, topic), offsets) in committed {
         let place =
             |(index, offset): (&PartitionIndex, &Offset)| Some((catalogue.partition(*topic, *index)?.log, *offset));

@@ -16,7 +16,8 @@ const MISSED_AFTER: Duration = Duration::from_secs(60);
 
 /// Runs until the node stops.
 pub async fn log_changes(context: Arc<NodeContext>) {
-    let (mut leaders, mut before) = (Leaders::default(), LeaderCount::default());
+    let mut leaders = Leaders::default();
+    let mut before = LeaderCount::default();
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         let count = LeaderCount::at(&context);
@@ -38,7 +39,8 @@ impl LeaderCount {
     fn at(context: &NodeContext) -> LeaderCount {
         let mut count = LeaderCount::default();
         for handle in context.replicas.all() {
-            let (progress, is_partition) = (handle.progress(), handle.log != LogId::GROUP_ZERO);
+            let progress = handle.progress();
+            let is_partition = handle.log != LogId::GROUP_ZERO;
             count.all += usize::from(is_partition);
             count.led += usize::from(is_partition && progress.role == Role::Leader);
             if progress.leader.is_none() {
@@ -76,7 +78,8 @@ impl Leaders {
         let missed = self.leaderless.iter().filter(|(_, since)| now.duration_since(**since) >= MISSED_AFTER);
         let missed: BTreeSet<String> = missed.map(|(log, _)| name(*log)).collect();
         if !missed.is_empty() && !self.missed {
-            let (count, partitions) = (missed.len(), some_of(&missed));
+            let count = missed.len();
+            let partitions = some_of(&missed);
             tracing::warn!(
                 count,
                 partitions,

@@ -20,7 +20,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 pub async fn balance(context: Arc<NodeContext>) {
     let mut changes = context.catalogue.clone();
     let mut preferred = Preferred::of(&changes.borrow_and_update());
-    let (mut balancer, mut lagging) = (Balancer::default(), Lagging::default());
+    let mut balancer = Balancer::default();
+    let mut lagging = Lagging::default();
     let mut checks = tokio::time::interval(CHECK_INTERVAL);
     checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     while !context.is_stopping() {

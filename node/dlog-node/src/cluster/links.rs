@@ -32,7 +32,8 @@ pub async fn keep_probing(context: Arc<NodeContext>) {
     for look in 1.. {
         tokio::time::sleep(LOOK_EVERY).await;
         let now = context.clock.now();
-        let (connected, links) = (context.links.look(now), context.links.links());
+        let connected = context.links.look(now);
+        let links = context.links.links();
         probes.retain(|_, probe| !probe.is_finished());
         for (node, up_since) in connected {
             let has_failed = links.has_failed(node, now);

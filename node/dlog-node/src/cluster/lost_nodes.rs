@@ -61,7 +61,8 @@ pub fn answer(context: &NodeContext, other: &NodeHistory) -> NodeHistory {
 }
 
 fn history(context: &NodeContext) -> NodeHistory {
-    let (catalogue, mut history) = (context.catalogue(), NodeHistory::default());
+    let catalogue = context.catalogue();
+    let mut history = NodeHistory::default();
     history.cluster_id = context.identity.cluster.0.to_vec().into();
     history.node_id = context.node_id().0;
     history.recoveries = recoveries_before(catalogue.applied());

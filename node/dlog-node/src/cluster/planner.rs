@@ -74,7 +74,8 @@ async fn take(context: &NodeContext, step: CommandBody) {
     let names = &context.replicas.names;
     match &step {
         CommandBody::Rearrange(step) => {
-            let (topic, index) = (TopicId(step.topic), PartitionIndex(step.partition));
+            let topic = TopicId(step.topic);
+            let index = PartitionIndex(step.partition);
             if let Some(partition) = context.catalogue().partition(topic, index) {
                 context
                     .grouped_log

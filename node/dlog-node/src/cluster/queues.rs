@@ -227,7 +227,10 @@ fn uncopied(queue: &str, MeasuredQueue { described, .. }: &MeasuredQueue) -> Opt
 }
 
 fn full(queue: &str, MeasuredQueue { described, .. }: &MeasuredQueue) -> Option<Warning> {
-    let JobCounts { delayed, dying, .. } = described.jobs.filter(|_| described.full)?;
+    let JobCounts { delayed, dying, .. } = described.jobs?;
+    if !described.full {
+        return None;
+    }
     let detail = format!(
         "it hands out only retries, since its coordinator keeps too many unfinished jobs: {delayed} of its own are delayed, and {dying} dying"
     );
@@ -236,7 +239,10 @@ fn full(queue: &str, MeasuredQueue { described, .. }: &MeasuredQueue) -> Option<
 }
 
 fn half_full(queue: &str, MeasuredQueue { described, is_half_full, .. }: &MeasuredQueue) -> Option<Warning> {
-    let JobCounts { delayed, dying, .. } = described.jobs.filter(|_| *is_half_full && !described.full)?;
+    let JobCounts { delayed, dying, .. } = described.jobs?;
+    if !*is_half_full || described.full {
+        return None;
+    }
     let detail = format!(
         "half of the room for unfinished jobs is used, and at the limit new jobs wait: {delayed} of its own are delayed, and {dying} dying"
     );

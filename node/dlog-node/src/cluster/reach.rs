@@ -24,7 +24,8 @@ pub async fn unreachable(context: &NodeContext) -> BTreeMap<NodeId, Reason> {
         // One of several listeners may serve the host of a container, which can't be tried from here.
         let can_try = |address: &&String| info.further_client_addresses.is_empty() || !is_local(host_of(address));
         for address in info.client_addresses().filter(can_try).cloned() {
-            let (node, name) = (info.node, info.name.clone());
+            let node = info.node;
+            let name = info.name.clone();
             tries.spawn(async move { (node, name, connect(&address).await.err(), address) });
         }
     }

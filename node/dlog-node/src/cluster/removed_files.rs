@@ -29,7 +29,8 @@ pub async fn keep_looking(context: Arc<NodeContext>, disk: OsDisk) {
     let mut last_saved: Option<(Instant, NodeTrouble)> = None;
     for look in 0.. {
         tokio::time::sleep(LOOK_EVERY).await;
-        let (node, disk) = (Arc::clone(&context), disk.clone());
+        let node = Arc::clone(&context);
+        let disk = disk.clone();
         let Ok((saved, failure)) = tokio::task::spawn_blocking(move || look_once(&node, &disk, look)).await else {
             return;
         };
@@ -84,7 +85,8 @@ fn look_once(context: &NodeContext, disk: &OsDisk, look: usize) -> (Vec<String>,
 /// Notes damage that would stop the next start.
 fn check_state(context: &NodeContext, look: usize) {
     let known = || context.replicas.state_damaged.lock().expect("no holder panics");
-    let (database, is_damaged) = (&context.groups.states.database, known().is_some());
+    let database = &context.groups.states.database;
+    let is_damaged = known().is_some();
     let reads_all = (look + 1).is_multiple_of(if is_damaged { LOOKS_PER_RECHECK } else { LOOKS_PER_STATE_CHECK });
     if is_damaged && !reads_all {
         return;

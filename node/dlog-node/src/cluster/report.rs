@@ -36,10 +36,12 @@ pub async fn local_report(context: &NodeContext, request: &NodeReportRequest) ->
     let direct_address =
         if request.with_direct_address { super::reach::direct_address(&context.config).await } else { None };
     let catalogue = context.catalogue();
-    let wanted = match logs.is_empty() {
-        _ if request.totals_only => Vec::new(),
-        true => context.replicas.all(),
-        false => named(),
+    let wanted = if request.totals_only {
+        Vec::new()
+    } else if logs.is_empty() {
+        context.replicas.all()
+    } else {
+        named()
     };
     let replica = |handle: &Arc<ReplicaHandle>| {
         let shard = &context.shards[shard_of(handle.replica, context.shards.len())];
@@ -196,7 +198,8 @@ pub async fn gather_of(
     let mut reports = BTreeMap::new();
     for node in nodes.into_iter().filter(|node| *node != own) {
         reports.insert(node, None);
-        let (context, request) = (Arc::clone(context), request.clone());
+        let context = Arc::clone(context);
+        let request = request.clone();
         tasks.spawn(async move { (node, ask(&context, node, request).await) });
     }
     reports.insert(own, Some(local_report(context, request).await));
@@ -207,7 +210,8 @@ pub async fn gather_of(
             }
             Ok((node, Ok(report))) => {
                 let name = |node| context.replicas.names.of_node(node);
-                let (node, answered) = (name(node), name(NodeId(report.node_id)));
+                let node = name(node);
+                let answered = name(NodeId(report.node_id));
                 if let Some(times) = context.grouped_log.warns(&format!("{answered} answers for {node}")) {
                     tracing::warn!(node, answered, times, "a different node answers at a peer's address");
                 }

@@ -82,19 +82,22 @@ struct Marks {
 impl Marks {
     /// The records in and out of each topic since the last call.
     fn advance(&mut self, context: &NodeContext) -> BTreeMap<TopicId, (u32, u32)> {
-        let (catalogue, before) = (context.catalogue(), std::mem::take(&mut self.replicas));
+        let catalogue = context.catalogue();
+        let before = std::mem::take(&mut self.replicas);
         let mut topics: BTreeMap<TopicId, (u32, u32)> = BTreeMap::new();
         let more = |sum: u32, records: u64| sum.saturating_add(u32::try_from(records).unwrap_or(u32::MAX));
         for handle in context.replicas.all() {
             let Some(partition) = catalogue.partition_of_log(handle.log) else { continue };
-            let (progress, read) = (handle.progress(), handle.reads.records.get());
+            let progress = handle.progress();
+            let read = handle.reads.records.get();
             let end = progress.high_watermark.0;
             self.replicas.insert(handle.replica, (progress.leader.map(|_| end), read));
             let (end_before, read_before) = before.get(&handle.replica).copied().unwrap_or_default();
             // The records of a replica that is seen for the first time may be old, unless its topic
             // is new.
             let end_before = end_before.or(self.newest.filter(|newest| partition.topic.0 > *newest).map(|_| 0));
-            let led = end_before.filter(|_| progress.role == Role::Leader).map_or(0, |then| end.saturating_sub(then));
+            let led =
+                if progress.role == Role::Leader { end_before.map_or(0, |then| end.saturating_sub(then)) } else { 0 };
             let sum = topics.entry(partition.topic).or_default();
             *sum = (more(sum.0, led), more(sum.1, read.saturating_sub(read_before)));
         }
@@ -117,7 +120,8 @@ fn lags(of_topics: &[TopicLag]) -> BTreeMap<String, i64> {
 pub async fn keep(context: Arc<NodeContext>) {
     let mut tick = tokio::time::interval(EVERY);
     tick.tick().await;
-    let (mut before, mut marks) = (Counts::of(&context.metrics), Marks::default());
+    let mut before = Counts::of(&context.metrics);
+    let mut marks = Marks::default();
     // A node that joins has yet to learn of the topics.
     if context.config.join.is_empty() {
         marks.advance(&context);
@@ -125,7 +129,8 @@ pub async fn keep(context: Arc<NodeContext>) {
     loop {
         tick.tick().await;
         let now = Counts::of(&context.metrics);
-        let (node, topics) = (now.since(&before, &context), marks.advance(&context));
+        let node = now.since(&before, &context);
+        let topics = marks.advance(&context);
         context.metrics.recent.add(node, topics, lags(&context.groups.lags()));
         before = now;
     }

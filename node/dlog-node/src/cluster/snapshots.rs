@@ -17,7 +17,8 @@ pub async fn take(context: &Arc<NodeContext>, max_age_ms: u32) -> Arc<ClusterSna
     if max_age_ms == 0 {
         return Arc::new(gather(context, &NodeReportRequest::default()).await);
     }
-    let (asked_at, applied) = (Instant::now(), context.catalogue().applied());
+    let asked_at = Instant::now();
+    let applied = context.catalogue().applied();
     let mut shared = context.shared_snapshot.0.lock().await;
     if let Some((at, snapshot)) = &*shared
         && asked_at.saturating_duration_since(*at) <= Duration::from_millis(max_age_ms.into())

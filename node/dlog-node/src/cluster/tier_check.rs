@@ -101,7 +101,8 @@ impl Check {
         };
         let mut asked = JoinSet::new();
         for node in nodes {
-            let (context, request) = (Arc::clone(&self.context), request.clone());
+            let context = Arc::clone(&self.context);
+            let request = request.clone();
             asked.spawn(async move { (node, ask(&context, node, request).await) });
         }
         let mut seen = Seen::new();
@@ -120,12 +121,13 @@ impl Check {
 }
 
 async fn ask(context: &NodeContext, node: NodeId, request: ProbeTierRequest) -> Result<BTreeSet<NodeId>, String> {
-    let answer = match node == context.node_id() {
-        true => probe(context, &request).await,
-        false => context.peers.probe_tier(node, request, PEER_TIMEOUT).await.map_err(|error| match error.code {
+    let answer = if node == context.node_id() {
+        probe(context, &request).await
+    } else {
+        context.peers.probe_tier(node, request, PEER_TIMEOUT).await.map_err(|error| match error.code {
             ErrorCode::Unsupported => "runs a version without tiering: restart it with the new one",
             _ => "does not answer: start it, or see `dlog cluster health`",
-        })?,
+        })?
     };
     match answer.error {
         Some(error) => Err(error),

@@ -91,8 +91,10 @@ impl Watch<'_> {
     }
 
     async fn look_for_copies(&self) {
-        let (timers, wait) = (&self.context.replicas.timers, self.delay.min(CLAIM_WAIT_MAX));
-        let (mut claim, interval) = (Claim::new(wait), wait / CLAIMS_PER_WAIT);
+        let timers = &self.context.replicas.timers;
+        let wait = self.delay.min(CLAIM_WAIT_MAX);
+        let mut claim = Claim::new(wait);
+        let interval = wait / CLAIMS_PER_WAIT;
         loop {
             let event = self.read_or_write(claim.must_write()).await.unwrap_or(Event::Failed);
             claim.note(event, Instant::now());
@@ -131,7 +133,8 @@ impl Watch<'_> {
 
     /// A copy of the store has its mark too, so only probes tell the two apart.
     async fn compare_stores(&self) {
-        let (mut catalogue, mut failures) = (self.context.catalogue.clone(), 0);
+        let mut catalogue = self.context.catalogue.clone();
+        let mut failures = 0;
         loop {
             let _ = catalogue.wait_for(|catalogue| catalogue.has_tiered_topics()).await;
             let began = boots(&self.context.catalogue());
@@ -171,7 +174,8 @@ impl Watch<'_> {
     async fn pass(&self) -> Result<(), StoreError> {
         self.remote.usable().await?;
         let folders = self.remote.folders(keys::LOGS).await?;
-        let (catalogue, timers) = (self.context.catalogue(), &self.context.replicas.timers);
+        let catalogue = self.context.catalogue();
+        let timers = &self.context.replicas.timers;
         let logs = BTreeSet::from_iter(folders.iter().filter_map(|name| name.parse().ok().map(LogId)));
         timers.cancel(|wait| matches!(wait, Wait::LogDeleted(log) if !logs.contains(&LogId(log))));
         for log in logs {

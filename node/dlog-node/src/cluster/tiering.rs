@@ -49,7 +49,8 @@ pub async fn run(context: Arc<NodeContext>) {
     let keepers = Arc::new(Keepers { context, remote, delete_delay, turns });
     let mut kept: BTreeSet<ReplicaId> = BTreeSet::new();
     loop {
-        let (catalogue, mut handles) = (keepers.context.catalogue(), keepers.context.replicas.all());
+        let catalogue = keepers.context.catalogue();
+        let mut handles = keepers.context.replicas.all();
         handles.retain(|handle| tiered_partition(&catalogue, handle.log).is_some());
         let before = std::mem::replace(&mut kept, handles.iter().map(|handle| handle.replica).collect());
         for handle in handles.into_iter().filter(|handle| !before.contains(&handle.replica)) {
@@ -72,16 +73,21 @@ impl Keepers {
 
     /// Runs until the replica is deleted.
     async fn keep(self: Arc<Self>, handle: Arc<ReplicaHandle>) {
-        let (mut keeper, progress) = (Keeper::new(random_seed()), handle.watch());
+        let mut keeper = Keeper::new(random_seed());
+        let progress = handle.watch();
         let mut back_off = Duration::ZERO;
-        while let Some(settings) = self.settings(handle.log).filter(|_| progress.has_changed().is_ok()) {
+        while let Some(settings) = self.settings(handle.log)
+            && progress.has_changed().is_ok()
+        {
             handle.tiering.keeping().uploads = settings.uploads;
             // This also notes since when segments wait.
             if handle.tier_status().damage.is_some() {
                 handle.tiering.objects.check_damage(handle.tiered()).await;
             }
             if handle.progress().role == Role::Leader {
-                let (keepers, led, turn) = (Arc::clone(&self), Arc::clone(&handle), self.turns.acquire().await);
+                let keepers = Arc::clone(&self);
+                let led = Arc::clone(&handle);
+                let turn = self.turns.acquire().await;
                 let whole = settings.whole;
                 let work = move || (keepers.round(&mut keeper, &led, &settings), keeper);
                 let Ok((round, same)) = tokio::task::spawn_blocking(work).await else { return };
@@ -103,7 +109,8 @@ impl Keepers {
     fn settings(&self, log: LogId) -> Option<Settings> {
         let catalogue = self.context.catalogue();
         let (topic, partition) = tiered_partition(&catalogue, log)?;
-        let (settings, segment_ms) = (&topic.settings, topic.settings.segment_ms());
+        let settings = &topic.settings;
+        let segment_ms = topic.settings.segment_ms();
         let origin = Origin {
             cluster: self.context.cluster_id(),
             log,
@@ -129,7 +136,10 @@ impl Keepers {
 
     fn round(&self, keeper: &mut Keeper, handle: &ReplicaHandle, settings: &Settings) -> Round {
         let progress = handle.progress();
-        let Some(reader) = handle.reader().filter(|_| progress.role == Role::Leader) else { return Round::default() };
+        let Some(reader) = handle.reader() else { return Round::default() };
+        if progress.role != Role::Leader {
+            return Round::default();
+        }
         let leader = Leader {
             now: self.context.clock.now(),
             wall: self.context.clock_agreement.wall_clock(),
@@ -161,7 +171,9 @@ impl Keepers {
             }
             // Uploads don't wait for a confirmation that is unlikely to come.
             let is_put_off = round.has_more && self.context.replicas.deletions_wait();
-            if let Some(to) = round.log_start.filter(|_| !is_put_off) {
+            if let Some(to) = round.log_start
+                && !is_put_off
+            {
                 let to = confirmed_log_start(&self.context.replicas, handle, to, whole).await?;
                 ask(handle, |reply| ShardMessage::MoveLogStart { replica, to, reply }).await?;
             }

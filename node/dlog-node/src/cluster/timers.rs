@@ -66,7 +66,8 @@ pub async fn keep(context: Arc<NodeContext>, disk: OsDisk) {
 
 async fn keep_noting(context: &NodeContext, sweeps: mpsc::Sender<Sweep>) {
     let sweep_every = context.config.expiry_check_interval.min(SWEEP_EVERY_MAX);
-    let (mut looks, mut swept) = (Looks::begin(context), context.clock.now());
+    let mut looks = Looks::begin(context);
+    let mut swept = context.clock.now();
     loop {
         note_all(context, &mut looks);
         if context.clock.now().since(swept) >= sweep_every {
@@ -80,8 +81,10 @@ async fn keep_noting(context: &NodeContext, sweeps: mpsc::Sender<Sweep>) {
 
 /// Finds how far the producers of the logs that are led here have expired.
 fn sweep(context: &NodeContext) -> Sweep {
-    let (expiry, handles) = (context.catalogue().expirations().of_producers(), context.replicas.all());
-    let (timers, now) = (context.replicas.timers.lock(), context.clock.now());
+    let expiry = context.catalogue().expirations().of_producers();
+    let handles = context.replicas.all();
+    let timers = context.replicas.timers.lock();
+    let now = context.clock.now();
     let bounds = handles.iter().filter(|handle| handle.progress().role == Role::Leader).filter_map(|handle| {
         let through = LogIndex(timers.replicas.get(&handle.replica.0)?.producers.before(expiry, now));
         (through > LogIndex::ZERO && handle.reader().is_some()).then_some((handle.log, through))
@@ -100,7 +103,8 @@ async fn keep_saving(context: &Arc<NodeContext>, disk: &OsDisk) {
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
         if context.replicas.timers.take_change() {
-            let (context, disk) = (Arc::clone(context), disk.clone());
+            let context = Arc::clone(context);
+            let disk = disk.clone();
             let bytes = tokio::task::spawn_blocking(move || save(&context, &disk)).await.unwrap_or_default();
             let pause = Duration::from_secs((bytes / SAVED_BYTES_PER_SECOND) as u64);
             tokio::time::sleep(pause.clamp(SAVE_EVERY_MIN, SAVE_EVERY_MAX)).await;
@@ -133,7 +137,8 @@ fn note_all(context: &NodeContext, Looks { told, agreed_at }: &mut Looks) {
     let mut handles = context.replicas.all();
     handles.retain(|handle| !handle.log.has_state());
     let mut timers = context.replicas.timers.lock();
-    let (wall, now) = (context.clock_agreement.wall_clock(), context.clock.now());
+    let wall = context.clock_agreement.wall_clock();
+    let now = context.clock.now();
     if wall.is_some() {
         *agreed_at = now;
     }
@@ -161,8 +166,13 @@ fn note_all(context: &NodeContext, Looks { told, agreed_at }: &mut Looks) {
 impl Look {
     /// Returns whether the replica's timers have changed.
     fn at(&self, handle: &ReplicaHandle, timers: &mut ReplicaTimers, told: &mut Told) -> bool {
-        let (now, replica, progress) = (self.now, handle.replica, handle.progress());
-        let Some(reader) = handle.reader().filter(|_| !progress.is_stopped) else { return false };
+        let now = self.now;
+        let replica = handle.replica;
+        let progress = handle.progress();
+        let Some(reader) = handle.reader() else { return false };
+        if progress.is_stopped {
+            return false;
+        }
         let is_first = !told.contains_key(&replica);
         if is_first {
             // After a forced recovery, lost indexes are given again. Offsets never are.

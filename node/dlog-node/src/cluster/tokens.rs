@@ -34,7 +34,10 @@ pub async fn keep_deleting(context: Arc<NodeContext>) {
 }
 
 fn expired(context: &NodeContext) -> Vec<EndToken> {
-    let Some(wall) = context.clock_agreement.wall_clock().filter(|_| leads_here(context)) else { return Vec::new() };
+    let Some(wall) = context.clock_agreement.wall_clock() else { return Vec::new() };
+    if !leads_here(context) {
+        return Vec::new();
+    }
     let catalogue = context.catalogue();
     let before_ms = if catalogue.access().tokens().count() < MANY { wall.0 - KEPT_MS } else { wall.0 };
     let old = catalogue.access().tokens().filter(|token| token.expires_ms.is_some_and(|end| end < before_ms));

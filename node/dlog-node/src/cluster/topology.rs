@@ -16,7 +16,8 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Runs until the node stops.
 pub async fn keep_telling(context: Arc<NodeContext>) {
-    let (mut changes, mut told) = (context.catalogue.clone(), Arc::new(Topology::default()));
+    let mut changes = context.catalogue.clone();
+    let mut told = Arc::new(Topology::default());
     changes.mark_changed();
     loop {
         let has_changed = match tokio::time::timeout(CHECK_INTERVAL, changes.changed()).await {

@@ -49,7 +49,8 @@ async fn forget_expired(context: &NodeContext) {
 
 /// Warnings for transactions that hold readers back.
 pub fn stuck(context: &NodeContext) -> Vec<NodeTrouble> {
-    let (busy, now_ms) = (context.groups.busy_transactions(), wall_clock().0);
+    let busy = context.groups.busy_transactions();
+    let now_ms = wall_clock().0;
     busy.iter().filter_map(|id| warning(id, now_ms)).take(REASONS_PER_CODE_MAX).collect()
 }
 

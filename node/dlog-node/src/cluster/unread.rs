@@ -24,7 +24,8 @@ pub type Place = (LogId, Offset);
 /// Reports the unread records after each place whose log this node leads. A majority must
 /// confirm that it does.
 pub async fn here(context: &NodeContext, places: Vec<LogPlace>) -> Vec<UnreadRecords> {
-    let (deadline, confirmed_by) = (Instant::now() + WAIT_MAX, Instant::now() + CONFIRMED_WITHIN);
+    let deadline = Instant::now() + WAIT_MAX;
+    let confirmed_by = Instant::now() + CONFIRMED_WITHIN;
     let start = |place: LogPlace| {
         let reader = PartitionReader::committed(&context.leading_replica(LogId(place.log)).ok()?.0);
         let passed = reader.pass_hidden_tiered(Offset(place.offset).max(reader.replica.log_start()), deadline);
@@ -57,14 +58,16 @@ pub async fn here(context: &NodeContext, places: Vec<LogPlace>) -> Vec<UnreadRec
 /// Between the place and `passed`, all offsets are known to be hidden.
 fn behind(context: &NodeContext, reader: &PartitionReader, place: LogPlace, passed: Offset) -> UnreadRecords {
     let handle = &reader.replica;
-    let (log_start, high_watermark) = (handle.log_start(), handle.progress().high_watermark);
+    let log_start = handle.log_start();
+    let high_watermark = handle.progress().high_watermark;
     let next = Offset(place.offset).max(log_start);
     // Markers and aborted records behind the first unread record count, since it would take too
     // long to find them.
     let (first, since) = reader.blocking_first_visible(next.max(passed)..high_watermark);
     let offsets = high_watermark.0.saturating_sub(next.0);
     // If the records can't be counted, every offset counts, so that lag is never too low.
-    let records = handle.reader().filter(|_| offsets > 0).and_then(|log| log.count_records(first..high_watermark).ok());
+    let records =
+        if offsets > 0 { handle.reader().and_then(|log| log.count_records(first..high_watermark).ok()) } else { None };
     let records = records.map(|records| records.saturating_sub(context.skipped_in(handle, first..high_watermark)));
     UnreadRecords {
         place: Some(place),

@@ -125,7 +125,8 @@ pub fn start(
     clock: Clock,
     metrics: &Arc<Metrics>,
 ) -> anyhow::Result<Engine> {
-    let (outboxes, space) = (Arc::<Outboxes>::default(), space_of(config, identity));
+    let outboxes = Arc::<Outboxes>::default();
+    let space = space_of(config, identity);
     let trash = Trash::open(disk.clone(), space.ample_from().saturating_mul(2));
     let trash = Background::spawn("dlog-trash", move |stop| trash.run(&stop))?;
     let memory = config.memory.of_shard(identity.shards);
@@ -133,7 +134,8 @@ pub fn start(
     let (disk_senders, disk_queues): (Vec<_>, Vec<_>) = (0..identity.shards).map(|_| mpsc::channel()).unzip();
     let group_zero = group_zero_replica(identity.node);
     let database = open_state(config, identity, disk)?;
-    let (store, coordinators) = (database.of_group_zero()?, States::new(database));
+    let store = database.of_group_zero()?;
+    let coordinators = States::new(database);
     let mut found = coordinators.found()?;
     found.insert(group_zero, StateFound { applied: store.applied(), origin: store.origin()? });
     let group_zero_inbox = inboxes[shard_of(group_zero, inboxes.len())].clone();
@@ -164,7 +166,9 @@ pub fn start(
         memory,
         config,
     };
-    let (mut shards, mut standing, mut tombstones) = (Vec::new(), Vec::new(), Vec::new());
+    let mut shards = Vec::new();
+    let mut standing = Vec::new();
+    let mut tombstones = Vec::new();
     let ends = queues.into_iter().zip(disk_senders.iter().cloned().zip(disk_queues));
     for ((number, inbox), (queue, disk_ends)) in (0u16..).zip(&inboxes).zip(ends) {
         let started = start::start_shard(&plan, number, inbox.clone(), queue, disk_ends)?;
@@ -235,7 +239,8 @@ fn spawn_scrub(
     metrics: &Arc<Metrics>,
     shards: &[ShardThreads],
 ) -> std::io::Result<Background> {
-    let (replicas, metrics) = (Arc::clone(replicas), Arc::clone(metrics));
+    let replicas = Arc::clone(replicas);
+    let metrics = Arc::clone(metrics);
     let shards = shards.iter().map(|shard| shard.handle.clone()).collect();
     Background::spawn("dlog-scrub", move |stop| Scrub::new(replicas, metrics, shards, stop).run())
 }

@@ -103,7 +103,8 @@ fn check_known(config: &NodeConfig, disk: &OsDisk, identity: &Identity) -> anyho
 
 /// Whether `--initial-cluster`, if it is given, has the names of the nodes that formed the cluster.
 fn lists_founders(config: &NodeConfig, identity: &Identity) -> bool {
-    let (list, founders) = (&config.initial_cluster, &identity.bootstrap);
+    let list = &config.initial_cluster;
+    let founders = &identity.bootstrap;
     list.is_empty() || (list.len() == founders.len() && founders.iter().all(|member| list.contains_key(&member.name)))
 }
 
@@ -129,7 +130,8 @@ fn draw(config: &NodeConfig, disk: &OsDisk) -> anyhow::Result<Identity> {
             foreign.join(", ")
         )));
     }
-    let (high, low) = (random_seed().to_le_bytes(), random_seed().to_le_bytes());
+    let high = random_seed().to_le_bytes();
+    let low = random_seed().to_le_bytes();
     let mut directory = [0; 16];
     directory[..8].copy_from_slice(&high);
     directory[8..].copy_from_slice(&low);

@@ -36,7 +36,9 @@ impl Arrivals {
             return;
         }
         let Some(handle) = self.replicas.get(message.log) else { return };
-        let (ages, now, wall) = (handle.ages(), self.clock.now(), wall_clock());
+        let ages = handle.ages();
+        let now = self.clock.now();
+        let wall = wall_clock();
         let own_counts = self.own_times_count(message.log);
         let vouch = |end, own| {
             let confirmed = ages.age(end, now).map(|age| TimestampMs(wall.0.saturating_sub_unsigned(age)));
@@ -63,7 +65,8 @@ impl Arrivals {
 pub fn unpack(own: NodeId, bundle: &v1::StreamBundle) -> impl Iterator<Item = (ReplicaId, Arrival)> {
     let here = bundle.arrivals.iter().filter(move |arrival| ReplicaId(arrival.to).node() == own && arrival.at_ms >= 0);
     here.map(|arrival| {
-        let (index, term) = (LogIndex(arrival.index), Term(arrival.term));
+        let index = LogIndex(arrival.index);
+        let term = Term(arrival.term);
         let at = arrival.age_ms.map_or(arrival.at_ms, |age| wall_clock().0.saturating_sub_unsigned(age).max(0));
         (ReplicaId(arrival.to), Arrival { index, term, at: TimestampMs(at) })
     })

@@ -19,10 +19,14 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 /// used, so the two can't have the same. Otherwise `unavailable`, since the connection to a machine
 /// that has failed lasts a few seconds longer.
 pub async fn refuse(check: &HelloCheck, peers: &PeerPool, hello: &v1::Hello) -> Result<(), HelloRefusal> {
-    let (node, name) = (NodeId(hello.node_id), &hello.name);
-    let Some((address, running)) = peers.book().connection(node).filter(|_| check.is_new_start(hello)) else {
+    let node = NodeId(hello.node_id);
+    let name = &hello.name;
+    let Some((address, running)) = peers.book().connection(node) else {
         return Ok(());
     };
+    if !check.is_new_start(hello) {
+        return Ok(());
+    }
     let request = v1::NodeReportRequest { totals_only: true, ..v1::NodeReportRequest::default() };
     let answer = peers.report(node, request, ASK_TIMEOUT).await;
     let refusal = |code, text: String, start| {

@@ -72,8 +72,10 @@ impl HelloCheck {
         shards: Vec<ShardHandle>,
         synced: Arc<SyncedGroups>,
     ) -> HelloCheck {
-        let (peers, saving) = (Mutex::new(peers), Mutex::default());
-        let (unsaved, refused) = (AtomicBool::new(false), watch::Sender::new(None));
+        let peers = Mutex::new(peers);
+        let saving = Mutex::default();
+        let unsaved = AtomicBool::new(false);
+        let refused = watch::Sender::new(None);
         let level = AtomicU32::new(0);
         HelloCheck { identity, peer_address, synced, peers, unsaved, saving, disk, shards, refused, level }
     }
@@ -275,17 +277,18 @@ impl HelloCheck {
             tracing::warn!(node = peer, ?start, "a peer refused a different start of this node");
             return;
         }
-        let reason = match start.removed {
-            true => format!(
+        let reason = if start.removed {
+            format!(
                 "{text}. This process exits. If the cluster was recovered without it, `dlog cluster backup DIR \
                  --data-dir DATA` saves what only it has; otherwise its data directory is no longer needed"
-            ),
-            false => format!(
+            )
+        } else {
+            format!(
                 "{peer} refuses this start of the data directory: {text}. This process exits so that no acknowledged \
                  record is lost; don't start this directory again. If the original directory still exists as the \
                  node left it, restore that; otherwise replace the node with a new one. If all nodes come from \
                  snapshots, stop them and run `dlog recover --rolled-back`"
-            ),
+            )
         };
         self.refused.send_replace(Some(reason));
     }

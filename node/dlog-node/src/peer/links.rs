@@ -61,7 +61,9 @@ impl LinkWatch {
     /// `round_trip` is the time until the answer to the hello.
     pub fn note_up(&self, node: NodeId, priority: Priority, round_trip: Duration) {
         if priority == Priority::Consensus {
-            let (mut state, up_since, round_trips) = (self.state(), Instant::now(), [round_trip; 3]);
+            let mut state = self.state();
+            let up_since = Instant::now();
+            let round_trips = [round_trip; 3];
             state.ended.remove(&node);
             state.peers.insert(node, Peer { up_since, round_trips, bulk_failed: None, suspect_links: 0, state: None });
         }

@@ -127,7 +127,8 @@ impl Outgoing {
 
     /// Only one of a peer's streams is logged, unless only another is down.
     fn log_down(&self, link: &mut Link, down: &Down) {
-        let (node, error) = (self.names.of_node(self.node), &down.text);
+        let node = self.names.of_node(self.node);
+        let error = &down.text;
         let speaks = self.priority == Priority::Consensus;
         tracing::debug!(node, error, priority = ?self.priority, "a stream to a node is down");
         if std::mem::take(&mut link.is_up) {
@@ -195,7 +196,8 @@ impl Outgoing {
         mut packer: Packer,
         bundles: &mut MessageWriter<WriteHalf>,
     ) -> Result<(), String> {
-        let (mut reported, bytes) = (Reported::default(), self.links.bytes(self.node));
+        let mut reported = Reported::default();
+        let bytes = self.links.bytes(self.node);
         let mut beat = tokio::time::interval(REPORT_SYNCED_INTERVAL);
         beat.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
@@ -256,7 +258,8 @@ fn bundle(
     packer: &mut Packer,
     fields: &mut Fields,
 ) -> StreamBundle {
-    let (mut bundle, mut heartbeats) = (StreamBundle::default(), Vec::new());
+    let mut bundle = StreamBundle::default();
+    let mut heartbeats = Vec::new();
     let mut bytes = 0;
     let mut next = Some(first);
     while let Some(item) = next {

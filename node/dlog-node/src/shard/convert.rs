@@ -55,7 +55,8 @@ pub fn write(message: PeerMessage, bundle: &mut Fields) {
 }
 
 fn write_entry(entry: WireEntry, fields: &mut Fields) {
-    let base_offset = BatchHeader::raw_base_offset(&entry.payload).filter(|_| entry.kind == FrameKind::Records);
+    let base_offset =
+        if entry.kind == FrameKind::Records { BatchHeader::raw_base_offset(&entry.payload) } else { None };
     fields.number(1, entry.term.0);
     fields.number(2, entry.index.0);
     fields.number(3, entry.kind as u64);
@@ -72,7 +73,8 @@ pub fn read_bundle(
     bundle: &Bytes,
     mut take: impl FnMut(Result<PeerMessage, (LogId, Unreadable)>),
 ) -> Result<v1::StreamBundle, Malformed> {
-    let (mut rest, mut others) = (&bundle[..], v1::StreamBundle::default());
+    let mut rest = &bundle[..];
+    let mut others = v1::StreamBundle::default();
     while !rest.is_empty() {
         let before = rest;
         match take_field(&mut rest)? {

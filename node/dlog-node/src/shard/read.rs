@@ -110,7 +110,9 @@ impl PartitionReader {
         is_cached: bool,
     ) -> Result<Read, ErrorDetail> {
         if !self.is_only_in_store(range.start) {
-            let (range, aborts, tail) = (range.clone(), self.aborts(), Arc::clone(&self.replica.tail));
+            let range = range.clone();
+            let aborts = self.aborts();
+            let tail = Arc::clone(&self.replica.tail);
             let read = move |segments: &_| from_replica((segments, &tail), range, bytes_max, aborts.as_deref());
             match self.with_segments(is_cached, read).await? {
                 None => return Ok(Read::Wait(Wait::Segment)),

@@ -88,7 +88,8 @@ pub fn run(
 
 /// Reads frames and sends them to the replicator. Returns the number of bytes read.
 fn fetch(request: &FetchRequest, inbox: &Inbox, replicas: &Arc<Replicas>) -> usize {
-    let (log, replica) = (request.log, request.replica);
+    let log = request.log;
+    let replica = request.replica;
     let frames = match replicas.reader(log) {
         Some(reader) => reader.read_frames(request.from, request.to, request.max_bytes).map_err(|error| {
             if let Some(segment) = error.segment() {

@@ -373,7 +373,10 @@ impl ReplicatorShell {
         if plan.end_segment {
             self.port.command(SegmentCommand::EndSegment(replica));
         }
-        Some((handle, plan.log_start.filter(|_| progress.role == Role::Leader)?))
+        if progress.role != Role::Leader {
+            return None;
+        }
+        Some((handle, plan.log_start?))
     }
 
     fn move_log_start(&mut self, replica: ReplicaId, to: Confirmed<LogStart>) {

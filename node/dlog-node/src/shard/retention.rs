@@ -46,9 +46,10 @@ pub async fn confirmed_log_start(
     to: Offset,
     limits: RetentionLimits,
 ) -> Found {
-    let to = match handle.progress().has_transactions {
-        true => PartitionReader::committed(handle).measure_log_start(to, SEARCH_TIMEOUT).await,
-        false => to.into(),
+    let to = if handle.progress().has_transactions {
+        PartitionReader::committed(handle).measure_log_start(to, SEARCH_TIMEOUT).await
+    } else {
+        to.into()
     };
     replicas.confirm_unchanged(to, limits, |catalogue| settings_of(catalogue, handle.log).map(limits_of)).await.ok()
 }
@@ -121,7 +122,7 @@ impl Retention {
         bound_as_of: LogIndex,
         (segments, ages): (&[SegmentFacts], &Ages),
     ) -> RetentionPlan {
-        let watched = self.logs.get_mut(&replica).filter(|_| !self.searches.contains_key(&replica));
+        let watched = if self.searches.contains_key(&replica) { None } else { self.logs.get_mut(&replica) };
         let Some(watched) = watched else { return RetentionPlan::default() };
         if let Some(asked) = &mut watched.asked
             && matches!(asked.try_recv(), Err(oneshot::error::TryRecvError::Empty))
@@ -130,8 +131,10 @@ impl Retention {
         }
         watched.asked = None;
         let active_ms = ages.seen.age_of_first(segments.last(), now);
-        let limits =
-            RetentionLimits { bytes: watched.limits.bytes.filter(|_| self.as_of >= bound_as_of), ..watched.limits };
+        let limits = RetentionLimits {
+            bytes: if self.as_of >= bound_as_of { watched.limits.bytes } else { None },
+            ..watched.limits
+        };
         let segments = Vec::from_iter(segments.iter().map(|segment| ages.dated(*segment, now, self.wall)));
         plan(&LogFacts { log_start, high_watermark, segments: &segments, active_ms }, limits, self.wall)
     }

@@ -127,7 +127,8 @@ pub fn start_shard(
         .into_iter()
         .map(|replica| take_in(plan, store.reader(replica.state.replica), replica, &beyond_repair, &mut host))
         .collect::<anyhow::Result<Vec<Adopted>>>()?;
-    let (sync_times, status) = (Arc::new(SyncTimes::default()), ShardStatus::default());
+    let sync_times = Arc::new(SyncTimes::default());
+    let status = ShardStatus::default();
     let disk_health = Arc::<DiskHealth>::default();
     let (read_sender, read_queue) = mpsc::channel();
     let channels = channels(plan, ShardId(number), disk_sender.clone(), read_sender);
@@ -167,7 +168,8 @@ fn start_store(
     queue: mpsc::Receiver<CommitterMessage>,
 ) -> anyhow::Result<JoinHandle<()>> {
     let (journal, segments) = store.split();
-    let (backlog, now) = (Arc::new(Backlog::new(plan.memory.unwritten)), plan.clock.now());
+    let backlog = Arc::new(Backlog::new(plan.memory.unwritten));
+    let now = plan.clock.now();
     let (segment_sender, segment_queue) = mpsc::channel();
     let flusher = Flusher::new(segments, Arc::clone(&backlog), now, wall_clock());
     let stalls = StallWatch::default();
@@ -239,7 +241,8 @@ fn take_in(
     beyond_repair: &BTreeMap<ReplicaId, StorageError>,
     host: &mut Host,
 ) -> anyhow::Result<Adopted> {
-    let (log, id) = (restored.state.log, restored.state.replica);
+    let log = restored.state.log;
+    let id = restored.state.replica;
     let loaded = if let Some(error) = beyond_repair.get(&id) {
         let partition = plan.replicas.names.of_log(log);
         tracing::error!(partition, %error, "a replica can't start; move it to another node");

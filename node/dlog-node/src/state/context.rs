@@ -263,7 +263,7 @@ impl NodeContext {
         let info = catalogue.node(node).filter(|info| !info.client_address.is_empty())?;
         // This node may have moved, and can't register its new address without a majority.
         let is_outdated = node == self.node_id() && info.boot < self.identity.boot.number;
-        let own = self.config.clients.get(self.listener).filter(|_| is_outdated);
+        let own = if is_outdated { self.config.clients.get(self.listener) } else { None };
         Some(own.map_or(info.client_address_at(self.listener), |own| own.advertise.as_str()).to_string())
     }
 }

@@ -197,7 +197,8 @@ impl NodeContext {
     /// does. The request can be repeated in both cases. The inner result is the coordinator's
     /// answer.
     pub async fn ask_group(&self, group: &str, request: Request) -> Result<Result<Answer, GroupError>, ErrorDetail> {
-        let (before, mut topics) = (self.catalogue(), deleted_topics::stored_by(&request));
+        let before = self.catalogue();
+        let mut topics = deleted_topics::stored_by(&request);
         let answer = self.groups.ask_number(self, coordinator_of(group), request).await?;
         if let Ok(answer) = &answer {
             topics.extend(deleted_topics::read_by(answer));

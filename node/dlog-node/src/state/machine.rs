@@ -68,7 +68,8 @@ impl<S: StateStore> StateMachine for CatalogueMachine<S> {
     }
 
     fn take(&mut self, replica: ReplicaId) -> Result<(), StorageError> {
-        let (index, state) = (self.store.applied(), StateImage::of_entries(self.store.scan(b"")?));
+        let index = self.store.applied();
+        let state = StateImage::of_entries(self.store.scan(b"")?);
         tracing::debug!(%index, bytes = state.len(), "took a snapshot of the cluster metadata");
         self.inbox.send(ShardMessage::StateTaken { replica, index, state });
         Ok(())

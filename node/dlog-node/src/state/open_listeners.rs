@@ -48,7 +48,8 @@ pub fn differences(
     for (node, own) in &by_node {
         let lacking = by_node.iter().find_map(|(other, theirs)| Some((other, theirs.difference(own).next()?)));
         if let Some((other, (flag, position))) = lacking {
-            let (other, number) = (catalogue.node_name(*other), position + 1);
+            let other = catalogue.node_name(*other);
+            let number = position + 1;
             let detail = format!("its listener {number} lacks the {flag} of {other}, so it refuses those clients");
             let next = "give every node the same flag, for the same position in --listen";
             warnings.push((*node, Reason::new("logins_differ", catalogue.node_name(*node), &detail, next)));

@@ -38,7 +38,8 @@ pub fn is_oversized(topic: &TopicInfo, bytes: u64) -> bool {
 impl NodeContext {
     /// Takes the size of a refused batch, and records it if the batch is oversized.
     pub(crate) fn note_oversized(&self, topic: &TopicInfo, bytes: usize) {
-        let (bytes, last) = (bytes as u64, Instant::now());
+        let bytes = bytes as u64;
+        let last = Instant::now();
         if !is_oversized(topic, bytes) {
             return;
         }

@@ -68,7 +68,8 @@ impl ProducerIds {
             let text = format!("{count} producer ids were requested; the allowed range is 1 to {PRODUCER_ID_BLOCK}");
             return Err(ErrorDetail::rejected(ErrorCode::InvalidArgument, Stage::Service, text));
         }
-        let (asked, mut left) = (Instant::now(), self.left.lock().await);
+        let asked = Instant::now();
+        let mut left = self.left.lock().await;
         let Left { block: left, failure } = &mut *left;
         if left.count < count {
             *left = match (self.reserve.send_replace(None), &*failure) {

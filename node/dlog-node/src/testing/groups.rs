@@ -32,7 +32,8 @@ fn lead(
     mut commit: impl FnMut(Bytes) -> Result<LogIndex, ErrorDetail> + Send + 'static,
     read: impl Fn() -> Result<(), ErrorDetail> + Send + 'static,
 ) -> watch::Sender<ReplicaProgress> {
-    let ((inbox, mut queue), (progress, seen)) = (Inbox::new(), watch::channel(leading(replica)));
+    let (inbox, mut queue) = Inbox::new();
+    let (progress, seen) = watch::channel(leading(replica));
     node.context.replicas.insert(Arc::new(ReplicaHandle::new(log, replica, inbox, seen, None)));
     tokio::spawn(async move {
         while let Some(message) = queue.recv().await {
@@ -57,7 +58,8 @@ impl<N: Deref<Target = PlayedNode>> Coordinating<N> {
         node.catalogue.send_modify(|known| apply(Arc::make_mut(known), create));
         let first = node.context.catalogue();
         let newest = Arc::new(Mutex::new(Some(Catalogue::clone(&first))));
-        let (shared, known) = (Arc::clone(&newest), node.catalogue.clone());
+        let shared = Arc::clone(&newest);
+        let known = node.catalogue.clone();
         // Each command and each read brings the node's catalogue up to date.
         let update = move |command: Option<Bytes>| {
             let mut newest = shared.lock().expect("no holder panics");
@@ -69,9 +71,11 @@ impl<N: Deref<Target = PlayedNode>> Coordinating<N> {
             known.send_replace(Arc::new(newest.clone()));
             Ok(())
         };
-        let (read, group_zero) = (update.clone(), (LogId::GROUP_ZERO, ReplicaId::new(NodeId(1), 1000)));
+        let read = update.clone();
+        let group_zero = (LogId::GROUP_ZERO, ReplicaId::new(NodeId(1), 1000));
         lead(&node, group_zero, move |command| update(Some(command)).map(|()| LogIndex::ZERO), move || read(None));
-        let (log, replica) = (log_of(dlog_groups::coordinator_of(group)), ReplicaId::new(NodeId(1), 1001));
+        let log = log_of(dlog_groups::coordinator_of(group));
+        let replica = ReplicaId::new(NodeId(1), 1001);
         let states = node.context.groups.states.clone();
         let mut machine = StatesMachine { states, inboxes: vec![Inbox::new().0], disks: Vec::new() };
         let mut index = LogIndex::ZERO;

@@ -72,7 +72,8 @@ impl<K: Ord + Copy, V: Clone> Cache<K, V> {
 
     /// How much may be fetched ahead. Half of the cache stays for what readers wait for.
     pub fn spare_bytes(&self) -> u64 {
-        let (state, now) = (self.state(), Instant::now());
+        let state = self.state();
+        let now = Instant::now();
         let protected = state.by_expiry.iter().rev().take_while(|(expiry, _)| *expiry > now);
         let protected: u64 = protected.map(|(_, key)| state.entries[key].bytes).sum();
         (self.capacity / 2).saturating_sub(protected + state.expected)
@@ -129,7 +130,8 @@ impl<K: Ord + Copy, V> State<K, V> {
 
     /// Evicts as much as that needs. Returns `false` if the rest is protected.
     fn resize(&mut self, key: &K, bytes: u64, capacity: u64) -> bool {
-        let (had, now) = (self.entries[key].bytes, Instant::now());
+        let had = self.entries[key].bytes;
+        let now = Instant::now();
         while self.taken - had + bytes > capacity {
             let Some(&(_, oldest)) = self.by_expiry.first().filter(|(expiry, _)| *expiry <= now) else { return false };
             self.remove(&oldest);

@@ -183,7 +183,9 @@ impl LogObjects {
         if let Some(flight) = known.flight.clone().filter(|flight| flight.result().is_none()) {
             return flight;
         }
-        let (remote, shared, folder) = (Arc::clone(&parts.remote), Arc::clone(&self.known), keys::log(self.log));
+        let remote = Arc::clone(&parts.remote);
+        let shared = Arc::clone(&self.known);
+        let folder = keys::log(self.log);
         let (flight, task) = Flight::of(async move {
             remote.usable().await?;
             let listed = remote.list(&folder, &ObjectName::before_those_ending_at(from)).await?;
@@ -202,7 +204,8 @@ impl LogObjects {
     }
 
     fn exclude(&self, name: ObjectName, offsets: Range<Offset>, reason: &str) {
-        let (mut known, cause) = (self.known(), Some(format!("{} {reason}", keys::object(self.log, &name))));
+        let mut known = self.known();
+        let cause = Some(format!("{} {reason}", keys::object(self.log, &name)));
         known.listing.exclude(name);
         known.excluded = Some((Instant::now(), Damage { offsets, cause }));
     }
@@ -219,7 +222,8 @@ impl LogObjects {
     }
 
     fn note_damage(&self, tiered: Tiered, offset: Offset) -> ErrorDetail {
-        let (chain, one) = (self.chain(tiered), offset..offset.plus(1));
+        let chain = self.chain(tiered);
+        let one = offset..offset.plus(1);
         let mut known = self.known();
         let gap = chain.gap_in(&one).map_or(one, |gap| gap.offsets.clone());
         let damage = match known.excluded.clone().filter(|(_, damage)| damage.offsets.contains(&offset)) {

@@ -67,7 +67,8 @@ type BatchPlace = (Offset, Range<u32>);
 
 impl Batches {
     fn decode(log: LogId, block: &Block, bytes: Bytes) -> Result<Batches, ObjectError> {
-        let (mut places, mut position) = (Vec::new(), 0);
+        let mut places = Vec::new();
+        let mut position = 0;
         for frame in block.frames(log, &bytes)? {
             let start = position + FRAME_HEADER_BYTES as u32;
             position += frame.encoded_bytes() as u32;
@@ -132,8 +133,10 @@ impl Parts {
 
     /// Starts to fetch what follows a block, up to the offset `end`.
     pub fn read_ahead(self: &Arc<Self>, log: LogId, place: &Place, end: Offset) {
-        let (from, mut spare) = (place.block().last.next_offset, self.cache.spare_bytes());
-        let (mut bytes, mut parts) = (0, 0);
+        let from = place.block().last.next_offset;
+        let mut spare = self.cache.spare_bytes();
+        let mut bytes = 0;
+        let mut parts = 0;
         // Returns `None` when enough is on its way, else the part if it is there.
         let mut want = |object: &Object, block: Option<(usize, &Block)>| {
             let size = block.map_or(Summary::USUAL_BYTES, |(_, block)| block.bytes.end - block.bytes.start);
@@ -200,9 +203,10 @@ impl Parts {
             bytes = self.get(key, 0..end.min(object.bytes), end.min(object.bytes)).await?;
         }
         let summary = Summary::decode(&bytes, object)?;
-        match (summary.origin.cluster, summary.origin.log) == (self.cluster, key.0) {
-            true => Ok(Part::Summary(Arc::new(summary))),
-            false => Err(FetchError::Damaged("belongs to another partition or cluster".to_owned())),
+        if (summary.origin.cluster, summary.origin.log) == (self.cluster, key.0) {
+            Ok(Part::Summary(Arc::new(summary)))
+        } else {
+            Err(FetchError::Damaged("belongs to another partition or cluster".to_owned()))
         }
     }
 

@@ -51,7 +51,8 @@ impl<'a> Candidates<'a> {
 
     /// The damage of a replica that has committed entries which the best one lacks.
     pub(super) fn damage_in_the_way(&self) -> Option<&'a str> {
-        let (best, mut unusable) = (self.best(), self.0.iter().filter(|it| !it.is_usable()));
+        let best = self.best();
+        let mut unusable = self.0.iter().filter(|it| !it.is_usable());
         unusable.find(|it| best.is_none_or(|best| !best.has_committed_of(it)))?.damage.as_deref()
     }
 }

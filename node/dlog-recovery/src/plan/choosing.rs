@@ -35,7 +35,8 @@ impl<'a> Chooser<'a> {
         survivors: Vec<NodeId>,
         index: LogIndex,
     ) -> Chooser<'a> {
-        let (mut candidates, mut read) = (BTreeMap::<_, Candidates>::new(), BTreeMap::<_, Vec<_>>::new());
+        let mut candidates = BTreeMap::<_, Candidates>::new();
+        let mut read = BTreeMap::<_, Vec<_>>::new();
         for replica in all {
             let by_catalogue = || Some(catalogue.partitions().find(|it| it.holders.contains(&replica.id()))?.log);
             if let Some(log) = replica.log.map(LogId).or_else(by_catalogue) {
@@ -49,7 +50,9 @@ impl<'a> Chooser<'a> {
     }
 
     pub(super) fn choose_all(&mut self) -> Result<BTreeMap<LogId, LogPlan>, Refusal> {
-        let (mut logs, mut damaged, mut discarded) = (BTreeMap::new(), Vec::new(), self.choices.discarded.clone());
+        let mut logs = BTreeMap::new();
+        let mut damaged = Vec::new();
+        let mut discarded = self.choices.discarded.clone();
         for topic in self.catalogue.topics() {
             for partition in self.catalogue.partitions_of(topic.topic) {
                 let found = self.candidates.remove(&partition.log).unwrap_or_default();
@@ -92,14 +95,17 @@ impl<'a> Chooser<'a> {
         let has_coordinators = self.catalogue.partition_of_log(LogId::FIRST_STATE).is_some();
         let may_keep =
             !self.choices.is_rolled_back && (has_coordinators || found.0.iter().all(|it| it.transactions.is_empty()));
-        if let Some(replicas) = found.quorum(|replica| partition.holders.contains(&replica)).filter(|_| may_keep) {
+        if let Some(replicas) = found.quorum(|replica| partition.holders.contains(&replica))
+            && may_keep
+        {
             return LogPlan { action: Action::Keep, remaining: Remaining::Kept(replicas), change: Change::None };
         }
         let (action, remaining, after, membership) = if let Some(best) = found.best() {
             let membership = best.memberships().last().expect("a usable replica has one");
             (Action::Force, Remaining::Forced(found.equal_to(best)), best.last_point(), membership)
         } else {
-            let (replica, created) = (self.new_replica(), partition.added_at.max(topic.created_at));
+            let replica = self.new_replica();
+            let created = partition.added_at.max(topic.created_at);
             (
                 Action::Empty,
                 Remaining::New(vec![replica]),
@@ -127,7 +133,8 @@ impl<'a> Chooser<'a> {
     /// The survivors take turns.
     fn new_replica(&mut self) -> ReplicaId {
         let count = self.survivors.len() as u32;
-        let (node, nth) = (self.survivors[(self.new_replicas % count) as usize], self.new_replicas / count);
+        let node = self.survivors[(self.new_replicas % count) as usize];
+        let nth = self.new_replicas / count;
         self.new_replicas += 1;
         let next = self.catalogue.node(node).expect("survivors are checked").next_replica();
         ReplicaId::new(node, next + SKIPPED_IDS + nth)

@@ -25,26 +25,29 @@ pub(super) fn end_all(
         commits: outcomes.get(&(id, number)) == Some(&true),
     };
     let mut open = BTreeMap::<Numbered, (Marker, BTreeSet<Target>)>::new();
-    for replica in all.iter().filter(|_| !mutants::is(Mutant::RecoveryWithoutMarkers)) {
-        let Some(partition) = replica.log.and_then(|log| catalogue.partition_of_log(LogId(log))) else { continue };
-        let Some(plan) = logs.get_mut(&partition.log).filter(|it| it.remaining.replicas().contains(&replica.id()))
-        else {
-            continue;
-        };
-        // The replicas of a forced log are equal, and all get the same markers.
-        if matches!(plan.change, Change::Append { .. }) && plan.remaining.replicas()[0] != replica.id() {
-            continue;
-        }
-        // The next leader of a kept log may lack any marker that isn't committed.
-        let stays = if matches!(plan.change, Change::None) { replica.commit } else { replica.last };
-        let unmarked = replica.transactions.iter().filter(|(_, it)| it.marker.is_none_or(|(index, _)| index > stays));
-        for (&(producer, number), transaction) in unmarked {
-            let numbered = (ProducerId(producer), number);
-            let (marker, targets) =
-                open.entry(numbered).or_insert((marker(numbered, transaction.epoch), BTreeSet::new()));
-            match &mut plan.change {
-                Change::Append { markers, .. } => markers.push(*marker),
-                _ => _ = targets.insert(Target::Partition((partition.topic, partition.index))),
+    if !mutants::is(Mutant::RecoveryWithoutMarkers) {
+        for replica in all.iter() {
+            let Some(partition) = replica.log.and_then(|log| catalogue.partition_of_log(LogId(log))) else { continue };
+            let Some(plan) = logs.get_mut(&partition.log).filter(|it| it.remaining.replicas().contains(&replica.id()))
+            else {
+                continue;
+            };
+            // The replicas of a forced log are equal, and all get the same markers.
+            if matches!(plan.change, Change::Append { .. }) && plan.remaining.replicas()[0] != replica.id() {
+                continue;
+            }
+            // The next leader of a kept log may lack any marker that isn't committed.
+            let stays = if matches!(plan.change, Change::None) { replica.commit } else { replica.last };
+            let unmarked =
+                replica.transactions.iter().filter(|(_, it)| it.marker.is_none_or(|(index, _)| index > stays));
+            for (&(producer, number), transaction) in unmarked {
+                let numbered = (ProducerId(producer), number);
+                let (marker, targets) =
+                    open.entry(numbered).or_insert((marker(numbered, transaction.epoch), BTreeSet::new()));
+                match &mut plan.change {
+                    Change::Append { markers, .. } => markers.push(*marker),
+                    _ => _ = targets.insert(Target::Partition((partition.topic, partition.index))),
+                }
             }
         }
     }

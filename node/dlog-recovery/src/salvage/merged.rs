@@ -110,7 +110,8 @@ impl<D: Disk> Merged<D> {
     /// If replicas that are in use have different histories.
     pub fn of(mut all: Vec<Source<D>>) -> Result<Merged<D>, Fork> {
         all.sort_by_key(|it| it.is_aside);
-        let (mut sources, mut forked_aside) = (Vec::<Source<D>>::new(), Vec::new());
+        let mut sources = Vec::<Source<D>>::new();
+        let mut forked_aside = Vec::new();
         for source in all {
             match sources.iter().find(|other| source.is_fork_of(other)) {
                 None => sources.push(source),

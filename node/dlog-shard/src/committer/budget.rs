@@ -82,7 +82,8 @@ pub(super) struct Budget {
 impl Budget {
     pub(super) fn new(options: BudgetOptions, now: MonotonicTime) -> Budget {
         let (effort, bytes_of, trial, pause, once, load) = Default::default();
-        let (backoff, recheck) = (BACKOFF[0], RECHECK[0]);
+        let backoff = BACKOFF[0];
+        let recheck = RECHECK[0];
         Budget {
             options,
             window_began: now,
@@ -129,7 +130,8 @@ impl Budget {
         can: impl Fn(ReplicaId) -> bool,
     ) -> DiskLoad {
         let passed = now.since(std::mem::replace(&mut self.window_began, now));
-        let (own, mut bytes_of) = (std::mem::take(&mut self.effort), std::mem::take(&mut self.bytes_of));
+        let own = std::mem::take(&mut self.effort);
+        let mut bytes_of = std::mem::take(&mut self.bytes_of);
         let total = bytes_of.values().sum();
         self.load.advance(passed, total, own.slow_time.max(flusher.slow_time));
         let journal_rate = (own.bytes + flusher.bytes) as f64 / passed.as_secs_f64() / 2.0;

@@ -35,7 +35,8 @@ pub(super) struct Pace {
 
 impl Pace {
     pub(super) fn new(options: CommitterOptions, now: MonotonicTime) -> Pace {
-        let (writers, short_bytes) = (Writers::default(), options.short_group_bytes);
+        let writers = Writers::default();
+        let short_bytes = options.short_group_bytes;
         Pace { options, period_began: now, writers, quiet: BTreeSet::new(), fastest_sync: Duration::MAX, short_bytes }
     }
 

@@ -63,7 +63,8 @@ impl WriteQueue {
         self.batches.insert(batch, Batch { left: writes.len(), received, since });
         for (id, write) in writes {
             let weight = GroupWeight::of(&write);
-            let (log, queued) = (write.log, Queued { ticket: Ticket { id, weight, batch }, write });
+            let log = write.log;
+            let queued = Queued { ticket: Ticket { id, weight, batch }, write };
             if self.gathered.contains_key(&log) || (weight.frames > 0 && once.contains(&queued.write.replica)) {
                 self.gathered_bytes += weight.bytes;
                 self.gathered.entry(log).or_default().push(queued);

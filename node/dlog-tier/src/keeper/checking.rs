@@ -54,7 +54,9 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
     /// Checks the objects between the floor and `wanted`, and returns how far the floor may move. One
     /// with a flaw leaves the chain, so that the next round uploads its frames again.
     pub(super) fn check_through(&mut self, wanted: Point) -> Point {
-        let (chain, mut allowed, mut bytes) = (self.chain(), wanted, 0);
+        let chain = self.chain();
+        let mut allowed = wanted;
+        let mut bytes = 0;
         let passed = chain.objects_from(self.state.floor.next_offset).iter();
         let passed = passed.take_while(|object| object.name.before.index < wanted.index);
         let is_known = |object: &&Object| self.keeper.checked.has(object) || mutants::is(Mutant::FloorTrustsNames);

@@ -13,7 +13,7 @@ use dlog_storage::log::retention::{LogFacts, SegmentFacts, plan};
 impl<S: Store, D: Disk> Work<'_, S, D> {
     /// Raises the floor, as far as the store has intact objects for all that replicas would drop.
     pub(super) fn raise_floor(&mut self) -> Result<(), Failure> {
-        let wanted = self.wanted_floor().filter(|_| self.leader.may_drop);
+        let wanted = if self.leader.may_drop { self.wanted_floor() } else { None };
         if let (Some(_), Some(first)) = (wanted, self.segments.first()) {
             self.list(first.facts.start)?;
         }
@@ -24,7 +24,7 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
             && let Some(floor) = wanted.map(|wanted| self.check_through(wanted))
             && floor > self.state.floor
         {
-            let time = self.greatest_time_below(floor).filter(|_| self.settings.notes_floor_time);
+            let time = if self.settings.notes_floor_time { self.greatest_time_below(floor) } else { None };
             (self.entry().floor, self.entry().floor_time) = (floor, time);
         }
         Ok(())
@@ -65,7 +65,8 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
     /// Plans the log start from the chain and the later segments. The shard plans on the segments
     /// alone, and also ends the active one, so expired records leave the disks without the store.
     pub(super) fn retain(&mut self) {
-        let (limits, tiered) = (self.settings.whole, self.state.end.next_offset);
+        let limits = self.settings.whole;
+        let tiered = self.state.end.next_offset;
         if limits.bytes.is_none() && limits.ms.is_none() {
             return;
         }
@@ -100,6 +101,7 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
 }
 
 fn facts_of(object: &Object) -> SegmentFacts {
-    let (start, end) = (object.offsets().start, object.offsets().end);
+    let start = object.offsets().start;
+    let end = object.offsets().end;
     SegmentFacts { start, end, bytes: object.bytes, written: object.name.arrival, ended: true, generation: 0 }
 }

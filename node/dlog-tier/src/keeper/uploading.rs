@@ -46,7 +46,8 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
     }
 
     fn upload_some(&mut self, uploaded: &mut Vec<Object>) -> Result<(), Failure> {
-        let (mut at, mut bytes) = (self.state.end, 0);
+        let mut at = self.state.end;
+        let mut bytes = 0;
         while uploaded.len() < ROUND_OBJECTS
             && bytes < ROUND_BYTES
             && let Some(through) = self.next_end(at)
@@ -129,7 +130,9 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
         let log_start = self.leader.log_start;
         let starts = self.segments.iter().map(|segment| segment.before);
         let deleted = starts.take_while(|before| before.next_offset <= log_start).last().unwrap_or_default();
-        let (mut next, mut frames, mut bytes) = (after.index.max(deleted.index).next(), Vec::new(), 0);
+        let mut next = after.index.max(deleted.index).next();
+        let mut frames = Vec::new();
+        let mut bytes = 0;
         while next <= through && bytes < self.settings.object_bytes_max {
             let read = self.log.read_frames(next, through.next(), self.settings.object_bytes_max - bytes)?;
             let Some(last) = read.last() else { break };

@@ -72,12 +72,15 @@ impl Dialect {
     /// Adds an interval to an instant, or subtracts it. Months and days are those of the session's
     /// zone.
     pub(super) fn shift(&self, instant: Typed, is_back: bool, interval: Expr) -> Expr {
-        let (zone, kind) = (self.zone.clone(), self.zone.data_type());
+        let zone = self.zone.clone();
+        let kind = self.zone.data_type();
         let sign = if is_back { -1 } else { 1 };
         udf::rows(&format!("shift {sign}"), vec![plain(instant, &kind), interval], &kind, move |values| {
-            let (mut instant, interval) = (udf::int(&values[0])?, casts::interval(&values[1])?);
+            let mut instant = udf::int(&values[0])?;
+            let interval = casts::interval(&values[1])?;
             if interval.months != 0 || interval.days != 0 {
-                let (local, months) = (times::civil(zone.local(instant))?, Months::new(interval.months.unsigned_abs()));
+                let local = times::civil(zone.local(instant))?;
+                let months = Months::new(interval.months.unsigned_abs());
                 let moved = if is_back == (interval.months < 0) {
                     local.checked_add_months(months)
                 } else {

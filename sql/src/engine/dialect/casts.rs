@@ -112,7 +112,9 @@ impl Dialect {
 
     /// Reads a text. A literal is read at once, so that a wrong one fails even if no row meets it.
     fn parse(&self, expr: Expr, to: &DataType) -> Result<Expr> {
-        let (zone, data_type, now) = (self.zone.clone(), to.clone(), self.now);
+        let zone = self.zone.clone();
+        let data_type = to.clone();
+        let now = self.now;
         let read = move |text: &str| read(text.trim(), &data_type, &zone, now);
         Ok(match (udf::literal(&expr), to) {
             (Some(text), Binary) if let Some(digits) = text.strip_prefix("\\x") => {

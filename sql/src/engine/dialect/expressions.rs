@@ -124,7 +124,8 @@ fn substring(text: Expr, from: Option<Expr>, count: Option<Expr>, is_shorthand: 
 /// Lets a parameter or a quoted number take the type of another branch. DataFusion would make all
 /// of them text.
 fn type_branches<'a>(branches: impl Iterator<Item = &'a mut Expr>) {
-    let (mut untyped, mut typed) = (Vec::new(), None);
+    let mut untyped = Vec::new();
+    let mut typed = None;
     for branch in branches {
         match if let Expr::Value(literal) = &*branch { Some(&literal.value) } else { None } {
             Some(Value::SingleQuotedString(text)) if Exact::parse(text).is_none() => return,
@@ -227,9 +228,16 @@ fn arguments(args: &mut FunctionArguments) -> Vec<&mut Expr> {
 
 /// The regular expression for a pattern of `SIMILAR TO`.
 fn similar(pattern: Expr, has_escape: bool) -> Result<Expr> {
-    let text = if let Expr::Value(value) = pattern { value.into_string().filter(|_| !has_escape) } else { None };
+    let text = if let Expr::Value(value) = pattern
+        && !has_escape
+    {
+        value.into_string()
+    } else {
+        None
+    };
     let text = text.ok_or_else(|| refuse("SIMILAR TO with ESCAPE or a computed pattern", "write x ~ '^(a|b).*$'"))?;
-    let (mut is_escaped, mut is_in_class) = (false, false);
+    let mut is_escaped = false;
+    let mut is_in_class = false;
     let translate = |c: char| {
         let was_escaped = std::mem::take(&mut is_escaped);
         match c {
@@ -259,12 +267,12 @@ fn negative(expr: Expr) -> Expr {
 fn exact_number(digits: String) -> Expr {
     let needs_decimal =
         digits.parse::<i64>().is_err() && (!digits.contains(['.', 'e', 'E']) || numbers::is_rounded(&digits));
-    match Exact::parse(&digits).filter(|_| needs_decimal) {
-        Some(exact) => {
+    match Exact::parse(&digits) {
+        Some(exact) if needs_decimal => {
             let sizes = ast::ExactNumberInfo::PrecisionAndScale(exact.digits().into(), exact.scale.into());
             cast(string(&digits), DataType::Decimal(sizes))
         }
-        None => number(digits),
+        _ => number(digits),
     }
 }
 

@@ -108,7 +108,8 @@ pub(super) fn to_char(Typed(time, kind): Typed, format: Expr, zone: Zone) -> Exp
 /// A time without a zone. Parts that the format lacks have their lowest value.
 pub(super) fn to_timestamp(text: Expr, format: Expr) -> Expr {
     udf::rows("from pattern", vec![text, format], &LOCAL, |values| {
-        let (text, format) = (udf::text(&values[0]), udf::text(&values[1]));
+        let text = udf::text(&values[0]);
+        let format = udf::text(&values[1]);
         let translate = |piece| match piece {
             Piece::Text(text) => text,
             Piece::Pattern(_, (_, ""), _) => "%!",

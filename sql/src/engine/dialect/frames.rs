@@ -82,7 +82,8 @@ impl Accumulator for Frame {
         let count = self.values.len() as f64;
         let sum: f64 = self.values.iter().sum();
         let squares = self.values.iter().map(|value| (value - sum / count).powi(2)).sum();
-        Ok((self.formula)(count, sum, squares).filter(|_| count > 0.0).into())
+        let result = if count > 0.0 { (self.formula)(count, sum, squares) } else { None };
+        Ok(result.into())
     }
 
     fn size(&self) -> usize {

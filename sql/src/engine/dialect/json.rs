@@ -39,8 +39,11 @@ fn document(value: &ScalarValue) -> Cow<'_, str> {
 
 /// The items of an array; `None` for any other JSON.
 fn items(json: &str) -> Option<Vec<&str>> {
+    if !json.trim_start().starts_with('[') {
+        return None;
+    }
     let mut items = Vec::new();
-    json_text::members(json, |_, item| items.push(item)).filter(|()| json.trim_start().starts_with('['))?;
+    json_text::members(json, |_, item| items.push(item))?;
     Some(items)
 }
 
@@ -112,7 +115,8 @@ impl Dialect {
     fn get(&self, json: &Typed, pointer: &Typed) -> Expr {
         let warnings = self.warnings.clone();
         udf::arrays("json_get", vec![bytes(json.clone()), plain(pointer.clone(), &Utf8)], &Utf8, move |args| {
-            let (mut found, mut last) = (StringBuilder::new(), None::<(&str, Pointer)>);
+            let mut found = StringBuilder::new();
+            let mut last = None::<(&str, Pointer)>;
             for (bytes, text) in args[0].as_binary::<i32>().iter().zip(args[1].as_string::<i32>()) {
                 let (Some(bytes), Some(text)) = (bytes, text) else {
                     found.append_null();

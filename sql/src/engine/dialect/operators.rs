@@ -298,7 +298,8 @@ fn numbers(op: Operator, left: Typed, right: Typed) -> Result<Expr> {
 /// An overflow and a division by zero are errors.
 fn checked(op: Operator, left: Expr, right: Expr, kind: &DataType) -> Expr {
     udf::arrays(&op.to_string(), vec![left, right], kind, move |args| {
-        let (left, right) = (&args[0], &args[1]);
+        let left = &args[0];
+        let right = &args[1];
         let floats = left.as_primitive_opt::<Float64Type>().zip(right.as_primitive_opt::<Float64Type>());
         let divides_by_zero = matches!(op, Operator::Divide | Operator::Modulo)
             && floats
@@ -325,7 +326,8 @@ fn checked(op: Operator, left: Expr, right: Expr, kind: &DataType) -> Expr {
 /// time.
 fn scaled(op: Operator, interval: Expr, factor: Expr) -> Expr {
     udf::rows(&format!("interval {op}"), vec![interval, factor], &INTERVAL, move |values| {
-        let (interval, factor) = (casts::interval(&values[0])?, udf::float(&values[1])?);
+        let interval = casts::interval(&values[0])?;
+        let factor = udf::float(&values[1])?;
         let scale = |count: f64| if op == Operator::Divide { count / factor } else { count * factor };
         let months = scale(interval.months.into());
         let days = scale(interval.days.into()) + (months.fract() * 30e6).round() / 1e6;

@@ -72,14 +72,13 @@ pub fn merge_keys(select: &mut Select, order: Option<&mut OrderBy>) -> Result<()
         constraints.filter(|(constraint, ..)| matches!(constraint, JoinConstraint::Using(_) | JoinConstraint::Natural));
     let kinds = Vec::from_iter(merging.map(|(_, keeps_left, keeps_right)| (keeps_left, keeps_right)));
     let mut joined = select.from.clone();
-    let Some((merged, star)) = Some(&mut joined[..]).filter(|_| !kinds.is_empty()).and_then(as_on) else {
+    let rewritten = if kinds.is_empty() { None } else { as_on(&mut joined[..]) };
+    let Some((merged, star)) = rewritten else {
         let has_star = select.projection.iter().any(|item| matches!(item, SelectItem::Wildcard(_)));
-        return match kinds.iter().any(|(keeps_left, keeps_right)| *keeps_right || (*keeps_left && has_star)) {
-            true => Err(refuse(
-                "this outer join with USING or NATURAL",
-                "give the tables aliases, and write ON a.id = b.id",
-            )),
-            false => Ok(()),
+        return if kinds.iter().any(|(keeps_left, keeps_right)| *keeps_right || (*keeps_left && has_star)) {
+            Err(refuse("this outer join with USING or NATURAL", "give the tables aliases, and write ON a.id = b.id"))
+        } else {
+            Ok(())
         };
     };
     select.from = joined;

@@ -80,7 +80,7 @@ impl Rewriter<'_> {
         check_random(query)?;
         let is_one = matches!(*query.body, SetExpr::Select(_));
         for select in selects(&mut query.body) {
-            scopes::merge_keys(select, query.order_by.as_mut().filter(|_| is_one))?;
+            scopes::merge_keys(select, if is_one { query.order_by.as_mut() } else { None })?;
         }
         if !query.locks.is_empty() {
             return Err(refuse("locking rows", "leave FOR UPDATE or FOR SHARE out"));
@@ -102,9 +102,12 @@ impl Rewriter<'_> {
             _ => &[],
         };
         let is_outermost = self.depth == 1;
-        let is_used = |name: &str| match is_outermost {
-            true => sorted_by.iter().any(|key| matches!(&key.expr, Expr::Identifier(key) if key.value == name)),
-            false => self.has_postgres_names || self.words.has_name(name),
+        let is_used = |name: &str| {
+            if is_outermost {
+                sorted_by.iter().any(|key| matches!(&key.expr, Expr::Identifier(key) if key.value == name))
+            } else {
+                self.has_postgres_names || self.words.has_name(name)
+            }
         };
         for select in selects(&mut query.body) {
             names::give(select, is_outermost, is_used);

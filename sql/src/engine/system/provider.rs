@@ -41,7 +41,8 @@ impl System {
     pub fn table(self: &Arc<System>, name: &TableReference) -> Result<Arc<dyn TableProvider>> {
         let layout = Layout::of(name.schema().unwrap_or_default(), name.table());
         let layout = layout.ok_or_else(|| Kind::Unsupported.error(format!("dlog has no {name}")))?;
-        let (system, name) = (Arc::clone(self), name.table().to_owned());
+        let system = Arc::clone(self);
+        let name = name.table().to_owned();
         Ok(Arc::new(Scan { system, name, schema: layout.schema(), layout, wanted: Vec::new() }))
     }
 
@@ -81,7 +82,7 @@ impl Scan {
         if !self.lists_columns() {
             return self.layout.batch(&Vec::from_iter(self.wanted.iter().map(|(_, row)| row.clone())));
         }
-        let joined = self.system.joined.as_ref().filter(|_| self.name == "pg_attribute");
+        let joined = if self.name == "pg_attribute" { self.system.joined.as_ref() } else { None };
         let joined = joined.map(|places| places.lock().expect("no holder panics").clone());
         let mut sampled = BTreeMap::new();
         let mut rows = Vec::new();
@@ -137,7 +138,9 @@ impl TableProvider for Scan {
                 wanted.retain(|(place, _)| holds[*place] == Some(true));
             }
         }
-        if let Some(joined) = self.system.joined.as_ref().filter(|_| self.name == "pg_class") {
+        if let Some(joined) = self.system.joined.as_ref()
+            && self.name == "pg_class"
+        {
             joined.lock().expect("no holder panics").extend(wanted.iter().map(|(place, _)| place));
         }
         let scan = Arc::new(Scan { wanted, ..self.clone() });

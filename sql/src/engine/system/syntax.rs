@@ -83,7 +83,10 @@ impl VisitorMut for Pruner {
 
     fn post_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
         let names = select.projection.iter().map(names::of_item).collect::<Option<Vec<_>>>();
-        if let Some(names) = names.filter(|_| has_no_input(select) && !is_one_group(select)) {
+        if let Some(names) = names
+            && has_no_input(select)
+            && !is_one_group(select)
+        {
             let item = |name| SelectItem::ExprWithAlias { expr: null(), alias: Ident::with_quote('"', name) };
             select.projection = names.into_iter().map(item).collect();
             select.from.clear();

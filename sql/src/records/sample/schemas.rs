@@ -76,7 +76,8 @@ impl Inference {
                     continue;
                 }
             };
-            let (id, message) = (json.schema.id, json.schema.message);
+            let id = json.schema.id;
+            let message = json.schema.message;
             if id.is_none() || !known.contains(&(id, message.clone())) {
                 let resolved = json.codec.resolved.get().expect("values are resolved");
                 if !self.declare(decoder, &resolved.codec, message.as_deref()) {
@@ -115,7 +116,8 @@ impl Inference {
             _ => codec.fields(message, forms),
         };
         let Some(shown) = fields(decoder.forms()) else { return false };
-        let (typed, is_typed) = (fields(Forms::TYPED).unwrap_or_else(|| shown.clone()), decoder.forms().is_typed);
+        let typed = fields(Forms::TYPED).unwrap_or_else(|| shown.clone());
+        let is_typed = decoder.forms().is_typed;
         for (position, (field, typed)) in shown.iter().zip(typed).enumerate() {
             let better = Type::of_schema(typed.kind, true);
             for name in field.former.iter().chain([&field.name]) {

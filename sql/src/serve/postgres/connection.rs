@@ -195,7 +195,7 @@ impl<'a> Connection<'a> {
         insert(
             &mut self.prepared,
             parse.name,
-            Prepared { statement, parameters, schema: schema.filter(|_| has_rows) },
+            Prepared { statement, parameters, schema: if has_rows { schema } else { None } },
         )?;
         self.wire.send(Backend::ParseComplete(ParseComplete::new())).await
     }
@@ -367,7 +367,9 @@ impl<'a> Connection<'a> {
         if (change.is_local && self.transaction.is_none()) || !self.session.settings.apply(change, &self.initial)? {
             self.warn_of_setting(&change.name);
         }
-        if let Some(transaction) = self.transaction.as_mut().filter(|_| !change.is_local) {
+        if let Some(transaction) = self.transaction.as_mut()
+            && !change.is_local
+        {
             transaction.at_commit.apply(change, &self.initial)?;
         }
         Ok(())

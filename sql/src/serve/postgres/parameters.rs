@@ -39,7 +39,8 @@ pub fn postgres_type(implied: &DataType) -> Type {
 }
 
 pub fn decode(bind: &Bind, types: &[Type], zone: &Zone) -> Result<Vec<ScalarValue>> {
-    let (given, needed) = (bind.parameters.len(), types.len());
+    let given = bind.parameters.len();
+    let needed = types.len();
     if given != needed {
         return Err(Kind::Protocol.error(format!("the statement has {needed} parameters, and got {given}")));
     }
@@ -142,11 +143,16 @@ fn from_binary(mut bytes: &[u8], postgres: &Type) -> Option<ScalarValue> {
         (&Type::DATE, 4) => bytes.get_i32().checked_add(EPOCH_DAYS)?.into(),
         (&Type::TIMESTAMP | &Type::TIMESTAMPTZ, 8) => bytes.get_i64().checked_add(EPOCH_MICROS)?.into(),
         (&Type::INTERVAL, 16) => {
-            let (micros, days, months) = (bytes.get_i64(), bytes.get_i32(), bytes.get_i32());
+            let micros = bytes.get_i64();
+            let days = bytes.get_i32();
+            let months = bytes.get_i32();
             ScalarValue::new_interval_mdn(months, days, micros.checked_mul(1_000)?)
         }
         (&Type::NUMERIC, 8..) => {
-            let (count, weight, sign, _scale) = (bytes.get_u16(), bytes.get_i16(), bytes.get_u16(), bytes.get_u16());
+            let count = bytes.get_u16();
+            let weight = bytes.get_i16();
+            let sign = bytes.get_u16();
+            let _scale = bytes.get_u16();
             let digits: Option<String> =
                 (0..count).map(|_| Some(format!("{:04}", bytes.try_get_u16().ok()?))).collect();
             let sign = [(0, ""), (NEGATIVE, "-")].into_iter().find(|(code, _)| *code == sign)?.1;

@@ -63,7 +63,7 @@ impl ClientArgs {
     /// # Errors
     /// As [`login_file::read`].
     pub fn login(&self) -> anyhow::Result<Option<Login>> {
-        let of_local_node = || LocalNode::admin_login().filter(|_| self.server.is_none());
+        let of_local_node = || if self.server.is_none() { LocalNode::admin_login() } else { None };
         self.login.clone().or_else(of_local_node).as_deref().map(login_file::read).transpose()
     }
 

@@ -18,7 +18,9 @@ pub fn read(path: &Path) -> anyhow::Result<Login> {
     static WARNED: Once = Once::new();
     let login = Login::read(path)?;
     if let Some(chain) = chain(&login)? {
-        let (Fields { from, until, .. }, now, path) = (Fields::of(&chain)?, Timestamp::now(), path.display());
+        let Fields { from, until, .. } = Fields::of(&chain)?;
+        let now = Timestamp::now();
+        let path = path.display();
         let renew = format!(
             "`{}` creates a new one",
             dlog_core::text::command("dlog cert admin DIR", &[login.user().unwrap_or("NAME")], "")
@@ -41,7 +43,8 @@ pub fn read(path: &Path) -> anyhow::Result<Login> {
 
 /// Checks the certificate of a login as a node with the login's CA would.
 fn check_admin(login: &Login, chain: &Chain) -> anyhow::Result<()> {
-    let (ca, certificate) = (login.ca().as_bytes(), login.certificate().unwrap_or_default().as_bytes());
+    let ca = login.ca().as_bytes();
+    let certificate = login.certificate().unwrap_or_default().as_bytes();
     tls::check_caller(ca, chain).map_err(|error| explain(error, ca, certificate))?;
     ensure!(chain.is_for(ADMIN_NAME), "the certificate: its subject alternative names lack {ADMIN_NAME}");
     Ok(())
@@ -55,9 +58,12 @@ pub fn chain(login: &Login) -> anyhow::Result<Option<Chain>> {
 /// The text of a login file. `others` has the further keys, such as the token. PEM stays as it is,
 /// so that OpenSSL can read the CA from this file.
 pub fn text(servers: &[String], ca: &str, user: &str, others: &[(&str, &str)]) -> String {
-    let entry = |(key, value): &(&str, &str)| match value.contains('\n') {
-        true => format!("{key} = '''\n{}\n'''\n", value.trim()),
-        false => format!("{key} = {}\n", json!(value)),
+    let entry = |(key, value): &(&str, &str)| {
+        if value.contains('\n') {
+            format!("{key} = '''\n{}\n'''\n", value.trim())
+        } else {
+            format!("{key} = {}\n", json!(value))
+        }
     };
     let entries: String = [("user", user)].iter().chain(others).chain(&[("ca", ca)]).map(entry).collect();
     format!("servers = {}\n{entries}", json!(servers))

@@ -33,9 +33,12 @@ impl StopSignals {
         for changes_nothing in [SignalKind::user_defined1(), SignalKind::user_defined2(), file_too_large] {
             drop(listen(changes_nothing)?);
         }
-        let hangup = match ignores_hangup() {
-            true => None,
-            false => Some(listen(SignalKind::hangup())?).filter(|_| has_terminal()),
+        let hangup = if ignores_hangup() {
+            None
+        } else {
+            // Without a terminal, listening only keeps the signal from ending the process.
+            let hangup = listen(SignalKind::hangup())?;
+            has_terminal().then_some(hangup)
         };
         Ok(StopSignals {
             terminate: listen(SignalKind::terminate())?,

@@ -121,7 +121,10 @@ pub fn wrong_field(error: &serde_json::Error, record: &[u8]) -> Option<&'static 
         #[serde(borrow)]
         value: Option<&'a RawValue>,
     }
-    let Fields { key, value } = serde_json::from_slice(record).ok().filter(|_| error.to_string().contains(FIELD))?;
+    let Fields { key, value } = serde_json::from_slice(record).ok()?;
+    if !error.to_string().contains(FIELD) {
+        return None;
+    }
     let is_wrong = |json: &RawValue| serde_json::from_str::<Field>(json.get()).is_err();
     [("key", key), ("value", value)].into_iter().find_map(|(name, json)| json.is_some_and(is_wrong).then_some(name))
 }

@@ -62,7 +62,8 @@ impl Ranges {
     /// Adds those of `others` from `first` to `last`.
     pub fn add_part(&mut self, others: &Ranges, first: u64, last: u64) {
         for (&from, &to) in &others.by_first {
-            let (from, to) = (from.max(first), to.min(last));
+            let from = from.max(first);
+            let to = to.min(last);
             if from <= to {
                 self.add(from, to);
             }

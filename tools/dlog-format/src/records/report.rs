@@ -56,7 +56,8 @@ impl Tally {
 
     /// The transaction of the `asked` lines up to `last` is aborted.
     pub fn reject_all(&mut self, asked: &Ranges, last: u64) {
-        let (rejected, missing) = (self.acked + self.unknown + self.rejected, std::mem::take(&mut self.missing));
+        let rejected = self.acked + self.unknown + self.rejected;
+        let missing = std::mem::take(&mut self.missing);
         *self = Tally { rejected, missing, ..Tally::default() };
         self.missing.add_part(asked, 1, last);
     }

@@ -48,7 +48,8 @@ pub async fn plan(admin: &Admin, group: &str, topic: &str, partitions: &[u32], t
         described => described?,
     };
     if let Some(member) = before.members.first() {
-        let (client, host) = (escape(&member.client), escape(&member.host));
+        let client = escape(&member.client);
+        let host = escape(&member.host);
         let text = format!("the group has an active member: {client} at {host} reads as it; stop that consumer first");
         return Err(ErrorDetail::rejected(ErrorCode::GroupInUse, Stage::Client, text).into());
     }

@@ -71,7 +71,7 @@ impl Encoded {
 /// If it begins like something else.
 pub fn without_mark(text: &[u8]) -> Result<&[u8], Encoded> {
     let by_magic = MAGIC_BYTES.into_iter().find_map(|(bytes, what)| text.starts_with(bytes).then_some(what));
-    match by_magic.or_else(|| unmarked_utf16(text).filter(|_| text.len() >= START_BYTES)) {
+    match by_magic.or_else(|| if text.len() >= START_BYTES { unmarked_utf16(text) } else { None }) {
         Some(what) => Err(what),
         None => Ok(text.strip_prefix(MARK).unwrap_or(text)),
     }
@@ -80,9 +80,8 @@ pub fn without_mark(text: &[u8]) -> Result<&[u8], Encoded> {
 /// The kind of UTF-16 that the first bytes fit: ASCII characters, each with a zero byte.
 fn unmarked_utf16(text: &[u8]) -> Option<Encoded> {
     let fits = |zero: usize| {
-        text.iter().take(START_BYTES).enumerate().all(|(at, byte)| match at % 2 == zero {
-            true => *byte == 0,
-            false => byte.is_ascii_graphic() || (at > 1 && byte.is_ascii_whitespace()),
+        text.iter().take(START_BYTES).enumerate().all(|(at, byte)| {
+            if at % 2 == zero { *byte == 0 } else { byte.is_ascii_graphic() || (at > 1 && byte.is_ascii_whitespace()) }
         })
     };
     [(1, Encoded::Utf16Le), (0, Encoded::Utf16Be)].into_iter().find_map(|(zero, what)| fits(zero).then_some(what))
@@ -164,7 +163,8 @@ impl Decoder {
     /// # Errors
     /// If it isn't text.
     pub fn whole(input: &[u8]) -> Result<Bytes, Encoded> {
-        let (text, mut out) = (without_mark(input)?, BytesMut::with_capacity(input.len()));
+        let text = without_mark(input)?;
+        let mut out = BytesMut::with_capacity(input.len());
         Decoder { line_end: LineEnd::of(text, true), ..Decoder::default() }.convert(text, &mut out);
         Ok(out.freeze())
     }

@@ -42,7 +42,9 @@ impl Compiled {
 pub fn import(folder: &Path, name: &str) -> Option<String> {
     let is_plain = Path::new(name).components().all(|part| matches!(part, Component::Normal(_)));
     let path = folder.join(name).canonicalize().ok().filter(|path| is_plain && path.is_file())?;
-    let file =
-        std::fs::File::open(&path).ok().filter(|_| folder.canonicalize().is_ok_and(|it| path.starts_with(it)))?;
+    let file = std::fs::File::open(&path).ok()?;
+    if !folder.canonicalize().is_ok_and(|it| path.starts_with(it)) {
+        return None;
+    }
     std::io::read_to_string(std::io::Read::take(file, limits::SCHEMA_BYTES_MAX as u64 + 1)).ok()
 }

@@ -167,7 +167,9 @@ impl Registered {
 
     /// Adds the schema to an object. As registries do, it leaves out what has its default.
     pub fn write_members(&self, object: &mut Value) {
-        if let Some(kind) = self.schema_type.as_ref().filter(|_| self.kind() != Ok(Kind::Avro)) {
+        if let Some(kind) = self.schema_type.as_ref()
+            && self.kind() != Ok(Kind::Avro)
+        {
             object["schemaType"] = json!(kind);
         }
         if !self.references().is_empty() {
@@ -223,7 +225,7 @@ impl Registered {
     /// The name of one of its references. A subject without a context is in its own.
     pub fn name_of(&self, Reference { subject, version, .. }: &Reference) -> Name {
         let own = self.in_context();
-        let context = own.filter(|_| !subject.starts_with(":.")).map(|(context, _)| format!(":.{context}:"));
+        let context = if subject.starts_with(":.") { None } else { own.map(|(context, _)| format!(":.{context}:")) };
         Name::Subject(context.unwrap_or_default() + subject, u32::try_from(*version).ok())
     }
 }

@@ -120,11 +120,12 @@ fn read_file<T>(flag: &str, path: Option<&Path>, parse: fn(&str) -> anyhow::Resu
 }
 
 fn authorization(login: &str) -> anyhow::Result<HeaderValue> {
-    let text = match login.contains(':') {
-        true => format!("Basic {}", BASE64_STANDARD.encode(login)),
-        false => format!("Bearer {login}"),
+    let text = if login.contains(':') {
+        format!("Basic {}", BASE64_STANDARD.encode(login))
+    } else {
+        format!("Bearer {login}")
     };
-    let value = HeaderValue::try_from(text).ok().filter(|_| login.lines().count() == 1);
+    let value = if login.lines().count() == 1 { HeaderValue::try_from(text).ok() } else { None };
     let mut value = value.context("it must have one line: USER:PASSWORD, or a token")?;
     value.set_sensitive(true);
     Ok(value)

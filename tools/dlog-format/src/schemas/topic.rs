@@ -188,7 +188,8 @@ impl SchemaTopic {
 
     /// Fails unless the topic exists, and this client may read it.
     pub async fn check_access(&self, client: &Client, view: &View) -> Result<(), RegistryError> {
-        let (topic, Offset(end)) = (view.state().topic(), view.state().offsets().end);
+        let topic = view.state().topic();
+        let Offset(end) = view.state().offsets().end;
         let read_nothing = async {
             self.refresh(client, topic.unwrap_or(TopicId(u64::MAX))).await?;
             client.admin().read_batches(&self.name, 0, end..end, 0).await

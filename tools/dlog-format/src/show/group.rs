@@ -152,10 +152,12 @@ impl<Offset> PositionJson<Offset> {
 
 /// As Kafka's setting `group.protocol` names it.
 fn protocol(group: &GroupSummary) -> &'static str {
-    match group.shared {
-        true => "consumer",
-        false if group.kind == dlog_core::queue::KIND => "queue",
-        false => "classic",
+    if group.shared {
+        "consumer"
+    } else if group.kind == dlog_core::queue::KIND {
+        "queue"
+    } else {
+        "classic"
     }
 }
 
@@ -185,7 +187,8 @@ pub const LIST_HEADINGS: [&str; 5] = ["GROUP", "KIND", "STATE", "MEMBERS", "LAG"
 pub fn list_rows(groups: &[GroupSummary]) -> Vec<Vec<String>> {
     let kind = |group: &GroupSummary| Some(group.kind.clone()).filter(|kind| !kind.is_empty());
     let row = |group: &GroupSummary| {
-        let (state, members) = (state(group).to_owned(), group.members.to_string());
+        let state = state(group).to_owned();
+        let members = group.members.to_string();
         vec![group.group.clone(), or_dash(kind(group)), state, members, or_dash(group.lag_records)]
     };
     groups.iter().map(row).collect()

@@ -34,7 +34,8 @@ pub fn summary(health: &HealthResponse) -> String {
 pub fn verbose(health: &HealthResponse) -> String {
     let mut text = heading(health);
     for reason in &health.reasons {
-        let (subject, detail) = (escape(&reason.subject), escape(&reason.detail));
+        let subject = escape(&reason.subject);
+        let detail = escape(&reason.detail);
         text.push_str(&format!("{} {} {subject}: {detail}\n", label(health, reason), reason.code));
         if !reason.next.is_empty() {
             text.push_str(&format!("  next: {}\n", escape(&reason.next)));
@@ -44,15 +45,13 @@ pub fn verbose(health: &HealthResponse) -> String {
 }
 
 fn heading(health: &HealthResponse) -> String {
-    match health.healthy {
-        true => "HEALTHY\n".to_owned(),
-        false => format!("UNHEALTHY\n{}\n", writes(health)),
-    }
+    if health.healthy { "HEALTHY\n".to_owned() } else { format!("UNHEALTHY\n{}\n", writes(health)) }
 }
 
 fn writes(health: &HealthResponse) -> String {
     let has = |code: &str| health.reasons.iter().any(|reason| reason.code == code && !reason.warning);
-    let Some(counts) = health.partitions.filter(|_| !has("metadata_not_loaded")) else {
+    let counts = if has("metadata_not_loaded") { None } else { health.partitions };
+    let Some(counts) = counts else {
         return "Whether writes go on is unknown.".to_owned();
     };
     let PartitionCounts { total, without_leader, under_replicated } = counts;
@@ -95,7 +94,8 @@ fn cause_line(health: &HealthResponse, cause: &[&HealthReason]) -> String {
         }
         _ => format!(" (also {})", subjects(&listed[1..], is_cut)),
     };
-    let (subject, detail) = (escape(&first.subject), escape(&first.detail));
+    let subject = escape(&first.subject);
+    let detail = escape(&first.detail);
     let next = if first.next.is_empty() { String::new() } else { format!("; next: {}", escape(&first.next)) };
     format!("{} {} {subject}{others}: {detail}{next}\n", label(health, first), first.code)
 }

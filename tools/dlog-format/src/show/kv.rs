@@ -55,7 +55,8 @@ impl KeyWrittenJson {
 }
 
 pub fn conflict_json(table: &Table, key: Bytes, conflict: Conflict) -> Value {
-    let (partition, revision) = (table.partition_of(&key), conflict.revision.map(|revision| revision.0));
+    let partition = table.partition_of(&key);
+    let revision = conflict.revision.map(|revision| revision.0);
     json!({"key": Field(Some(key)), "partition": partition, "conflict": true, "revision": revision})
 }
 

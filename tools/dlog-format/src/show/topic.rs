@@ -258,7 +258,8 @@ pub fn describe_text(topic: &TopicDescription) -> String {
 /// How full the partitions of a topic with `retention.discard=new` are.
 fn held_rows(topic: &TopicDescription) -> Vec<Vec<String>> {
     let row = |partition: &PartitionDescription| {
-        let (held, percent) = (partition.held_bytes?, partition.held_percent?);
+        let held = partition.held_bytes?;
+        let percent = partition.held_percent?;
         Some(vec![partition.partition.to_string(), units::show_bytes(held), format!("{percent} %")])
     };
     topic.partitions.iter().filter_map(row).collect()

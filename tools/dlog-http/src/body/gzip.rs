@@ -19,10 +19,12 @@ const GROWTH: usize = 4;
 /// # Errors
 /// 400 if the data is damaged, 413 if it unpacks to more than a body may have.
 pub async fn unpack(packed: Bytes, memory: &mut Reservation) -> Result<Bytes, Problem> {
-    let (held, packed_bytes) = (memory.bytes() + DECODER_BYTES, packed.len());
+    let held = memory.bytes() + DECODER_BYTES;
+    let packed_bytes = packed.len();
     let mut capacity = FIRST_BYTES;
     memory.resize(held + capacity).await?;
-    let (mut decoder, mut plain) = (MultiGzDecoder::new(packed.reader()), Vec::new());
+    let mut decoder = MultiGzDecoder::new(packed.reader());
+    let mut plain = Vec::new();
     loop {
         let step = async move {
             let more = capacity - plain.len();

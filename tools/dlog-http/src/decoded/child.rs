@@ -115,7 +115,8 @@ pub fn decode_piped() -> anyhow::Result<()> {
                 Compiled::new(*id, schema, job.proto_path.clone())
             });
             let (decoded, schema) = codec.as_ref()?.decode(frame, Forms::default())?;
-            let shown = decoded.json.len().min(job.value_max.filter(|_| part == Part::Value).unwrap_or(usize::MAX));
+            let bytes_max = if part == Part::Value { job.value_max } else { None };
+            let shown = decoded.json.len().min(bytes_max.unwrap_or(usize::MAX));
             room = room.checked_sub(shown).ok_or("its JSON doesn't fit into this answer; value_max cuts it")?;
             *used.of_mut(part) = Some(schema);
             Ok(decoded.json)

@@ -37,15 +37,18 @@ pub async fn watch(mut call: Call, prefix: Bytes) -> HttpResult {
         )));
     }
     let permit = Arc::clone(&call.gateway.key_watches).try_acquire_many_owned(partitions);
-    let (permit, start) = (permit.map_err(|_| Problem::busy("watched partitions"))?, &(prefix, from));
+    let permit = permit.map_err(|_| Problem::busy("watched partitions"))?;
+    let start = &(prefix, from);
     let turns = Arc::clone(&call.gateway.watch_turns);
     let open = |table: Table| {
         let turns = Some(Arc::clone(&turns));
         async move { table.watch_in_turns(start.0.clone(), start.1.clone(), turns).await }
     };
     let (_, watch) = with_table(&call, open).await?;
-    let ((answer, sink), closing) = (HttpResponse::stream(EVENTS, &call.gateway.memory), call.gateway.closing.clone());
-    let resets = (0..partitions).filter(|_| resets).map(|partition| text(Event::Reset(partition), None)).collect();
+    let (answer, sink) = HttpResponse::stream(EVENTS, &call.gateway.memory);
+    let closing = call.gateway.closing.clone();
+    let reset_partitions = if resets { 0..partitions } else { 0..0 };
+    let resets = reset_partitions.map(|partition| text(Event::Reset(partition), None)).collect();
     tokio::spawn(async move {
         let _permit = permit;
         tokio::select! {

@@ -48,8 +48,8 @@ impl Running {
         let mut process =
             KilledOnDrop(command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?);
         let (input, output) = process.0.stdin.take().zip(process.0.stdout.take()).expect("both are pipes");
-        let (input, output) =
-            (pipe::Sender::from_owned_fd(input.into())?, pipe::Receiver::from_owned_fd(output.into())?);
+        let input = pipe::Sender::from_owned_fd(input.into())?;
+        let output = pipe::Receiver::from_owned_fd(output.into())?;
         Ok(Running { process, input, output: BufReader::new(output), last_job: Instant::now() })
     }
 
@@ -57,7 +57,8 @@ impl Running {
     async fn work(&mut self, job: &[u8], count: usize) -> Vec<Outcome> {
         // A child that has died takes no input, and then gives no output.
         let _ = self.input.write_all(job).await;
-        let (mut output, mut outcomes) = ((&mut self.output).take(child::OUTPUT_BYTES_MAX), Vec::new());
+        let mut output = (&mut self.output).take(child::OUTPUT_BYTES_MAX);
+        let mut outcomes = Vec::new();
         while outcomes.len() < count {
             let mut line = Vec::new();
             let _ = output.read_until(b'\n', &mut line).await;
@@ -79,7 +80,8 @@ impl ChildParser {
         let unavailable = |why: String| Code::Unavailable.refusal(format!("the process that parses schemas {why}"));
         let mut idle =
             timeout(TIMEOUT, self.idle.lock()).await.map_err(|_| Problem::busy("requests that parse schemas"))?;
-        let (count, mut job) = (tasks.len(), serde_json::to_vec(&tasks).expect("all keys are strings"));
+        let count = tasks.len();
+        let mut job = serde_json::to_vec(&tasks).expect("all keys are strings");
         job.push(b'\n');
         loop {
             let is_new = idle.is_none();

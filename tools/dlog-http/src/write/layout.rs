@@ -47,7 +47,8 @@ impl Layout {
     /// # Errors
     /// 400 for a wrong parameter, 415 for a type that wraps its content.
     pub fn of(headers: &HeaderMap, query: &mut Query) -> Result<Layout, Problem> {
-        let (raw, lines) = (query.switch("raw")?, query.switch("lines")?);
+        let raw = query.switch("raw")?;
+        let lines = query.switch("lines")?;
         let unit = query.read("timestamp_unit", Unit::named)?;
         let kind = header(headers, "content-type").unwrap_or_default();
         let kind = kind.split([';', ',']).next().unwrap_or_default().trim().to_ascii_lowercase();

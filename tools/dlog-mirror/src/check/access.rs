@@ -94,7 +94,9 @@ impl Translation {
 
     /// Returns whether dlog can have this user.
     fn add_user(&mut self, user: &str) -> bool {
-        if let Some(why) = check_user_name(user, LEVEL).err().filter(|_| user != EVERY_USER) {
+        if let Some(why) = check_user_name(user, LEVEL).err()
+            && user != EVERY_USER
+        {
             self.obstacle("user_name", why, "give that user another name");
             return false;
         }

@@ -29,7 +29,8 @@ const KEYS: [&str; 14] = [
 
 /// The command, unless dlog's own defaults do the same, and a warning for each value that it leaves out.
 pub fn translate(broker: &BTreeMap<String, String>) -> (Option<String>, Vec<Finding>) {
-    let (mut config, mut findings) = (BTreeMap::new(), Vec::new());
+    let mut config = BTreeMap::new();
+    let mut findings = Vec::new();
     for (key, value) in KEYS.into_iter().filter_map(|key| Some((key, kafka_value(key, broker.get(key)?)))) {
         let value = Setting::of_broker(key).and_then(|it| it.values.parse_kafka(&value)).unwrap_or(value);
         let set = match SetTopicDefaults::requested(&[(key.to_owned(), value.clone())].into()) {

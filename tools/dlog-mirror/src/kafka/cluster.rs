@@ -132,7 +132,8 @@ impl Kafka {
         if let Some((_, result)) = known.attempt.as_ref().filter(|(at, _)| *at >= since) {
             return result.clone();
         }
-        let (at, result) = (Instant::now(), self.ask_any(known.metadata.as_deref()).await.map(Arc::new));
+        let at = Instant::now();
+        let result = self.ask_any(known.metadata.as_deref()).await.map(Arc::new);
         known.attempt = Some((at, result.clone()));
         result.inspect(|metadata| known.metadata = Some(Arc::clone(metadata)))
     }
@@ -140,7 +141,8 @@ impl Kafka {
     async fn ask_any(&self, before: Option<&Metadata>) -> Result<Metadata, Error> {
         let request = MetadataRequest::default().with_topics(None).with_allow_auto_topic_creation(false);
         let learned = before.into_iter().flat_map(|known| [&known.answered_by].into_iter().chain(&known.brokers));
-        let (mut tried, mut failure) = (Vec::new(), Error::Transient("the source has no brokers yet".into()));
+        let mut tried = Vec::new();
+        let mut failure = Error::Transient("the source has no brokers yet".into());
         for address in Vec::from_iter(learned.chain(&self.settings.servers)) {
             if tried.contains(&address) {
                 continue;
@@ -245,8 +247,8 @@ impl Kafka {
         let answers = join_all(asking).await;
         let answers = BTreeMap::from_iter(led.keys().copied().zip(answers));
         let bounds = |route: &&Route| {
-            let (answers, key) =
-                (answers[&*route.leader].as_ref().map_err(Error::clone)?, (route.topic.to_string(), route.partition));
+            let answers = answers[&*route.leader].as_ref().map_err(Error::clone)?;
+            let key = (route.topic.to_string(), route.partition);
             let offset = |question: usize| {
                 let (code, offset) = answers[question].get(&key).copied().unwrap_or((0, -1));
                 check("ListOffsets", code)?;
@@ -293,9 +295,11 @@ impl Kafka {
 impl Metadata {
     fn of(answer: MetadataResponse, answered_by: &str) -> Metadata {
         let brokers = answer.brokers.iter().map(|it| (it.node_id, Arc::<str>::from(address(&it.host, it.port))));
-        let (brokers, mut topics) = (BTreeMap::from_iter(brokers), BTreeMap::new());
+        let brokers = BTreeMap::from_iter(brokers);
+        let mut topics = BTreeMap::new();
         for mut of in answer.topics.into_iter().filter(|topic| !topic.partitions.is_empty()) {
-            let (topic, topic_id) = (Arc::<str>::from(of.name.unwrap_or_default().as_str()), of.topic_id);
+            let topic = Arc::<str>::from(of.name.unwrap_or_default().as_str());
+            let topic_id = of.topic_id;
             of.partitions.sort_by_key(|it| it.partition_index);
             let routes = (0..).zip(&of.partitions).map(|(partition, it)| {
                 let leader = Arc::clone(brokers.get(&it.leader_id)?);
@@ -304,8 +308,8 @@ impl Metadata {
             topics.insert(topic.to_string(), Arc::new(Topic { id: topic_id, routes: routes.collect() }));
         }
         let first_id = brokers.keys().next().map_or(0, |id| id.0);
-        let (cluster_id, brokers) =
-            (answer.cluster_id.unwrap_or_default().to_string(), brokers.values().map(Arc::to_string).collect());
+        let cluster_id = answer.cluster_id.unwrap_or_default().to_string();
+        let brokers = brokers.values().map(Arc::to_string).collect();
         Metadata { cluster_id, topics, brokers, first_id, answered_by: answered_by.to_owned() }
     }
 }

@@ -184,9 +184,10 @@ impl Connection {
         let Some(mechanism) = scram else { return self.authenticate(format!("\0{user}\0{password}")).await.map(drop) };
         let (exchange, first) = ClientExchange::begin(*mechanism, user, scram::nonce());
         let (proof, expected) = exchange.prove(&self.authenticate(first).await?, password).map_err(refused)?;
-        match self.authenticate(proof).await?.starts_with(expected.as_bytes()) {
-            true => Ok(()),
-            false => Err(refused("it hasn't proved that it knows the password")),
+        if self.authenticate(proof).await?.starts_with(expected.as_bytes()) {
+            Ok(())
+        } else {
+            Err(refused("it hasn't proved that it knows the password"))
         }
     }
 

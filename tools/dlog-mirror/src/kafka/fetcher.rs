@@ -145,7 +145,8 @@ impl FetchLoop {
 
     /// The answer for each partition, and the pause that the broker's quota asks for.
     async fn ask(&self, waiting: &[Wanted], bytes_max: u32) -> Result<(Vec<PartitionData>, Duration), Error> {
-        let (mut topics, mut places) = (Vec::new(), HashMap::new());
+        let mut topics = Vec::new();
+        let mut places = HashMap::new();
         for Wanted { route, offset, .. } in waiting {
             let place = *places.entry((&route.topic, route.topic_id)).or_insert_with(|| {
                 topics.push(FetchTopic::default().with_topic(text(&route.topic)).with_topic_id(route.topic_id));
@@ -195,8 +196,8 @@ impl FetchLoop {
                 unserved.push(wanted);
                 continue;
             }
-            let (offset, aborts) =
-                (|offset: i64| Offset(offset.max(0) as u64), data.aborted_transactions.iter().flatten());
+            let offset = |offset: i64| Offset(offset.max(0) as u64);
+            let aborts = data.aborted_transactions.iter().flatten();
             let fetched = Fetched {
                 aborts: aborts.map(|abort| (offset(abort.first_offset), ProducerId(abort.producer_id.0))).collect(),
                 last_stable: offset(data.last_stable_offset),

@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 pub fn parse(file: &[u8]) -> anyhow::Result<BTreeMap<String, String>> {
     let text = decode(file).replace("\r\n", "\n").replace('\u{feff}', "");
     anyhow::ensure!(!text.contains('\0'), "it is no text file");
-    let (mut lines, mut properties) = ((1..).zip(text.split(['\n', '\r']).map(str::trim_start)), BTreeMap::new());
+    let mut lines = (1..).zip(text.split(['\n', '\r']).map(str::trim_start));
+    let mut properties = BTreeMap::new();
     while let Some((number, first)) = lines.find(|(_, line)| !line.is_empty() && !line.starts_with(['#', '!'])) {
         let mut line = first.to_owned();
         while ends_in_escape(&line) {
@@ -41,7 +42,8 @@ fn ends_in_escape(text: &str) -> bool {
 }
 
 fn unescape(text: &str) -> Option<String> {
-    let (mut chars, mut units) = (text.chars(), Vec::new());
+    let mut chars = text.chars();
+    let mut units = Vec::new();
     while let Some(first) = chars.next() {
         let meant = match (first == '\\').then(|| chars.next()).flatten() {
             Some('u') => {

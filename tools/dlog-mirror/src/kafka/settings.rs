@@ -85,7 +85,8 @@ impl Properties {
             }
             _ => self.pem(CA)?.map_or_else(system, Trusted::Pem),
         };
-        let (certificate, key) = (self.pem(CERTIFICATE)?, self.pem(KEY)?);
+        let certificate = self.pem(CERTIFICATE)?;
+        let key = self.pem(KEY)?;
         ensure!(certificate.is_some() == key.is_some(), "a client certificate and its key must both be given");
         let algorithm = self.0.get("ssl.endpoint.identification.algorithm");
         let checks_name = algorithm.is_none_or(|name| !name.is_empty() && !name.eq_ignore_ascii_case("none"));

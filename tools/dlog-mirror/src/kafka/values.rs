@@ -4,7 +4,8 @@ use dlog_replication::settings::Setting;
 
 /// The value as Kafka spells it. Redpanda has spellings of its own.
 pub fn kafka_value(key: &str, value: &str) -> String {
-    let (name, value) = (Setting::of_broker(key).map_or(key, |setting| setting.name), value.trim());
+    let name = Setting::of_broker(key).map_or(key, |setting| setting.name);
+    let value = value.trim();
     let is_above_all = value.parse::<u64>().is_ok_and(|number| i64::try_from(number).is_err());
     match (name, value) {
         ("compression.type", "none") => "uncompressed".to_owned(),

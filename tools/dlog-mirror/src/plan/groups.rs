@@ -47,7 +47,7 @@ pub fn plan(facts: &Facts, group: &Group, options: &Options, plan: &mut Plan) {
     let wanted = pairs.iter().filter(|pair| !pair.is_promoted || options.purpose == Purpose::Promote);
     let commits = Vec::from_iter(wanted.filter_map(|pair| pair.commit(facts.now_ms.is_some())));
     if (lacks_settings || !commits.is_empty()) && !copy.has_members {
-        let queue = group.queue.as_ref().filter(|_| lacks_settings).map(|queue| queue.settings.clone());
+        let queue = if lacks_settings { group.queue.as_ref().map(|queue| queue.settings.clone()) } else { None };
         plan.steps.push(Step::Commit { group: name.clone(), positions: commits, queue });
     }
     let findings =
@@ -70,7 +70,8 @@ pub fn plan(facts: &Facts, group: &Group, options: &Options, plan: &mut Plan) {
 
 /// Kafka's protocol doesn't tell which jobs are dead, or whether any is.
 fn dead_jobs(group: &Group) -> Option<Finding> {
-    let (name, settings) = (quote(&group.name), &group.queue.as_ref()?.settings);
+    let name = quote(&group.name);
+    let settings = &group.queue.as_ref()?.settings;
     let detail = match settings.get(DEAD_LETTER).filter(|topic| !topic.is_empty()) {
         Some(topic) => format!(
             "the dead jobs of queue {name} will be its letters in {topic}, even those that were retried or discarded"
@@ -118,7 +119,11 @@ impl<'a> Pair<'a> {
         let limit = match state {
             State::Absent => None,
             State::Mirroring => {
-                partition.copy.as_ref().filter(|_| partition.task.history == History::Same).map(|it| it.end)
+                if partition.task.history == History::Same {
+                    partition.copy.as_ref().map(|it| it.end)
+                } else {
+                    None
+                }
             }
             State::Promoted if topic.mirrors().is_some() && number < topic.copied_partitions().len() => {
                 topic.promoted_end(number)

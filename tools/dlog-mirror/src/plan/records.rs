@@ -105,7 +105,10 @@ fn missing(facts: &Facts, topic: &Topic, number: usize, options: &Options) -> Op
 
 /// The records that the copied retention deletes as soon as the promotion lets it.
 fn expiring(facts: &Facts, topic: &Topic, number: usize, options: &Options) -> Option<Finding> {
-    let partition = topic.partitions.get(number).filter(|_| options.purpose == Purpose::Promote)?;
+    let partition = topic.partitions.get(number)?;
+    if options.purpose != Purpose::Promote {
+        return None;
+    }
     let copy = partition.copy.clone()?;
     let settings = parsed(&topic.copy.as_ref()?.config);
     let limit = settings.size_limit().filter(|limit| partition.bytes > *limit && !settings.discards_new());
@@ -145,7 +148,7 @@ fn losses(topic: &Topic) -> Vec<Finding> {
     let mut all = Vec::from_iter(topic.own_notes().into_iter().flat_map(|notes| notes.losses.iter().copied()));
     for (number, partition) in (0..).zip(&topic.partitions) {
         let is_known = partition.copy.is_some() || number as usize >= topic.copied_partitions().len();
-        let coming = expired(topic, partition).filter(|_| is_known);
+        let coming = if is_known { expired(topic, partition) } else { None };
         let coming =
             coming.map(|range| CopyLoss { partition: number, from: range.start, to: range.end, is_skipped: false });
         for loss in partition.task.losses.iter().copied().chain(coming) {
@@ -161,16 +164,13 @@ fn losses(topic: &Topic) -> Vec<Finding> {
 fn loss_finding(topic: &str, loss: &CopyLoss) -> Finding {
     let range = loss.from..loss.to;
     let what = format!("{} of {topic}/{}", offsets(&range), loss.partition);
-    let finding = match loss.is_skipped {
-        true => {
-            let detail = format!("records are lost: the mirror has skipped {what}, which dlog can't take");
-            Finding::new("skipped", Severity::Loss, detail, "save them from the source; `promote` needs --accept-loss")
-        }
-        false => {
-            let detail = format!("records are lost: the source has deleted {what} before they were copied");
-            let next = format!("accept that with `dlog mirror run --once --accept-loss {}`", flag("--topic", topic));
-            Finding::new("expired", Severity::Loss, detail, next)
-        }
+    let finding = if loss.is_skipped {
+        let detail = format!("records are lost: the mirror has skipped {what}, which dlog can't take");
+        Finding::new("skipped", Severity::Loss, detail, "save them from the source; `promote` needs --accept-loss")
+    } else {
+        let detail = format!("records are lost: the source has deleted {what} before they were copied");
+        let next = format!("accept that with `dlog mirror run --once --accept-loss {}`", flag("--topic", topic));
+        Finding::new("expired", Severity::Loss, detail, next)
     };
     finding.of_offsets(topic, loss.partition as usize, range)
 }

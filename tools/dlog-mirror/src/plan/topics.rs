@@ -47,8 +47,9 @@ fn ways_out(facts: &Facts, topic: &Topic, state: State) -> String {
             let exclude = flag("--exclude", &topic.name);
             let mut next =
                 format!("leave it out with {exclude}, or give up dlog's records for a new copy with `{delete}`");
-            if let Some(source) =
-                facts.source_of(topic).filter(|_| topic.mirrors().is_none() && topic.has_had_records())
+            if let Some(source) = facts.source_of(topic)
+                && topic.mirrors().is_none()
+                && topic.has_had_records()
             {
                 let adopt = command("dlog topic alter", &[&topic.name], &format!("--config {SOURCE}={source}"));
                 next += &format!("; if it was restored from this source with --keep-offsets, run `{adopt}`");
@@ -69,9 +70,10 @@ fn failure(topic: &Topic) -> Option<Failure> {
     let failed = Vec::from_iter(failed);
     let (number, first) = failed.first()?;
     let others = if failed.len() > 1 { format!(" (and {} more have failed)", failed.len() - 1) } else { String::new() };
-    let next = match first.task.is_unfit {
-        true => "skip what dlog can't take with `dlog mirror run --accept-loss`",
-        false => "remove the cause",
+    let next = if first.task.is_unfit {
+        "skip what dlog can't take with `dlog mirror run --accept-loss`"
+    } else {
+        "remove the cause"
     };
     Some(Failure {
         why: format!("partition {number}{others}: {}", first.task.failure.as_ref()?),

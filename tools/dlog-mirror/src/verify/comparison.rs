@@ -54,7 +54,8 @@ impl Comparison {
             (None, _) => "extra",
             _ => "changed",
         };
-        match either.key.filter(|_| self.compacts && !is_on_both) {
+        let key_in_doubt = if self.compacts && !is_on_both { either.key } else { None };
+        match key_in_doubt {
             Some(_) if either.is_tombstone => {}
             Some(key) => _ = self.doubts.insert(key, (either.offset, why)),
             None if self.differences.len() < LISTED_MAX => self.differences.push((either.offset, why)),

@@ -12,7 +12,8 @@ pub async fn register(call: &Call<'_>, subject: &str) -> Result<Value> {
 }
 
 pub async fn delete_subject(call: &Call<'_>, subject: &str) -> Result<Value> {
-    let (subject, is_permanent) = (call.subject(subject), call.switch("permanent"));
+    let subject = call.subject(subject);
+    let is_permanent = call.switch("permanent");
     call.registry
         .change(call.client, |state| deletion::of_subject(state, &subject, is_permanent))
         .await
@@ -20,14 +21,17 @@ pub async fn delete_subject(call: &Call<'_>, subject: &str) -> Result<Value> {
 }
 
 pub async fn delete_version(call: &Call<'_>, subject: &str, version: &str) -> Result<Value> {
-    let (subject, number, is_permanent) = (call.subject(subject), request::version(version)?, call.switch("permanent"));
+    let subject = call.subject(subject);
+    let number = request::version(version)?;
+    let is_permanent = call.switch("permanent");
     let deleted =
         call.registry.change(call.client, |state| deletion::of_version(state, &subject, number, is_permanent));
     deleted.await.map(Value::from)
 }
 
 pub async fn set_config(call: &Call<'_>) -> Result<Value> {
-    let (scope, config) = (call.scope(), settings::checked_config(&call.object()?)?);
+    let scope = call.scope();
+    let config = settings::checked_config(&call.object()?)?;
     call.registry
         .change(call.client, |state| Ok((settings::set_config(state, scope.as_deref(), &config)?, ())))
         .await?;
@@ -40,7 +44,9 @@ pub async fn delete_config(call: &Call<'_>) -> Result<Value> {
 }
 
 pub async fn set_mode(call: &Call<'_>) -> Result<Value> {
-    let (scope, mode, is_forced) = (call.scope(), settings::checked_mode(&call.object()?)?, call.switch("force"));
+    let scope = call.scope();
+    let mode = settings::checked_mode(&call.object()?)?;
+    let is_forced = call.switch("force");
     let set = |state: &_| Ok((settings::set_mode(state, scope.as_deref(), &mode, is_forced)?, ()));
     call.registry.change(call.client, set).await?;
     Ok(json!({"mode": mode}))

@@ -124,7 +124,8 @@ pub async fn by_guid(call: &Call<'_>, guid: &str) -> Result<Value> {
 
 /// The subjects and versions that have an id.
 async fn places(call: &Call<'_>, text: &str) -> Result<BTreeSet<(String, u32)>> {
-    let (id, view) = (text.parse().map_err(|_| missing(text))?, call.view().await?);
+    let id = text.parse().map_err(|_| missing(text))?;
+    let view = call.view().await?;
     let state = view.state();
     let first = holders(call, &state, SchemaId::Number(id)).into_iter().next().ok_or_else(|| missing(text))?;
     let all = state.with_id(id).iter().filter(|it| subject::context_of(it) == subject::context_of(&first));
@@ -179,7 +180,8 @@ fn selected<'a>(call: &Call<'_>, state: &'a State) -> Vec<&'a Arc<Registered>> {
 }
 
 pub async fn subjects(call: &Call<'_>) -> Result<Value> {
-    let (view, listed) = (call.view().await?, Listed::by(call));
+    let view = call.view().await?;
+    let listed = Listed::by(call);
     let state = view.state();
     let versions = selected(call, &state);
     let subjects = versions.chunk_by(|one, other| one.subject == other.subject);
@@ -188,7 +190,8 @@ pub async fn subjects(call: &Call<'_>) -> Result<Value> {
 }
 
 pub async fn schemas(call: &Call<'_>) -> Result<Value> {
-    let (view, listed) = (call.view().await?, Listed::by(call));
+    let view = call.view().await?;
+    let listed = Listed::by(call);
     let state = view.state();
     let mut versions = selected(call, &state);
     versions.retain(|version| listed.has(version.is_deleted()));
@@ -210,7 +213,8 @@ pub async fn contexts(call: &Call<'_>) -> Result<Value> {
 }
 
 pub async fn versions(call: &Call<'_>, subject: &str) -> Result<Value> {
-    let (view, listed) = (call.view().await?, Listed::by(call));
+    let view = call.view().await?;
+    let listed = Listed::by(call);
     let state = view.state();
     let all = subject::versions(&state, &settings::target(&state, &call.subject(subject)), listed != Listed::Live)?;
     Ok(call.page(all.into_iter().filter(|it| listed.has(it.is_deleted())))?.map(|it| json!(it.version)).collect())
@@ -227,20 +231,24 @@ fn named(
 }
 
 pub async fn version(call: &Call<'_>, subject: &str, version: &str) -> Result<Value> {
-    let (number, view) = (request::version(version)?, call.view().await?);
+    let number = request::version(version)?;
+    let view = call.view().await?;
     let found = named(call, &view.state(), subject, number, call.switch("deleted"))?;
     version_json(call, &view, &found).await
 }
 
 pub async fn referrers(call: &Call<'_>, subject: &str, version: &str) -> Result<Value> {
-    let (number, view) = (request::version(version)?, call.view().await?);
+    let number = request::version(version)?;
+    let view = call.view().await?;
     let state = view.state();
     let all = subject::referrers(&state, &[&named(call, &state, subject, number, number.is_some())?]);
     Ok(call.page(BTreeSet::from_iter(all.into_iter().filter(|it| !it.is_deleted()).filter_map(|it| it.id)))?.collect())
 }
 
 pub async fn look_up(call: &Call<'_>, subject: &str) -> Result<Value> {
-    let (sent, with_deleted, view) = (call.schema()?, call.switch("deleted"), call.view().await?);
+    let sent = call.schema()?;
+    let with_deleted = call.switch("deleted");
+    let view = call.view().await?;
     let subject = settings::target(&view.state(), &call.subject(subject));
     subject::versions(&view.state(), &subject, with_deleted)?;
     let find = |candidate: &Candidate, state: &State| {
@@ -257,7 +265,9 @@ pub async fn look_up(call: &Call<'_>, subject: &str) -> Result<Value> {
 
 /// Without a version, the subject's level says which ones count.
 pub async fn compatibility(call: &Call<'_>, subject: &str, version: Option<&str>) -> Result<Value> {
-    let (sent, version, view) = (call.schema()?, version.map(request::version).transpose()?, call.view().await?);
+    let sent = call.schema()?;
+    let version = version.map(request::version).transpose()?;
+    let view = call.view().await?;
     let subject = settings::target(&view.state(), &call.subject(subject));
     let check = |candidate: &Candidate, state: &State| {
         let versions = match version {
@@ -288,9 +298,11 @@ pub async fn compatibility(call: &Call<'_>, subject: &str, version: Option<&str>
 }
 
 pub async fn config(call: &Call<'_>) -> Result<Value> {
-    let (scope, view) = (call.scope(), call.view().await?);
+    let scope = call.scope();
+    let view = call.view().await?;
     let state = view.state();
-    let Some(subject) = scope.as_deref().filter(|_| !call.switch("defaultToGlobal")) else {
+    let subject = if call.switch("defaultToGlobal") { None } else { scope.as_deref() };
+    let Some(subject) = subject else {
         return Ok(settings::config(&state, scope.as_deref()).into());
     };
     let own = settings::own_config(&state, Some(subject)).map(Value::from);
@@ -298,9 +310,11 @@ pub async fn config(call: &Call<'_>) -> Result<Value> {
 }
 
 pub async fn mode(call: &Call<'_>) -> Result<Value> {
-    let (scope, view) = (call.scope(), call.view().await?);
+    let scope = call.scope();
+    let view = call.view().await?;
     let state = view.state();
-    let Some(subject) = scope.as_deref().filter(|_| !call.switch("defaultToGlobal")) else {
+    let subject = if call.switch("defaultToGlobal") { None } else { scope.as_deref() };
+    let Some(subject) = subject else {
         return Ok(json!({"mode": settings::mode(&state, scope.as_deref())}));
     };
     let own = settings::own_mode(&state, Some(subject)).map(|mode| json!({"mode": mode}));

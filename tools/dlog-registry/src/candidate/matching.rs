@@ -59,7 +59,8 @@ impl Candidate {
     }
 
     pub(super) fn has_references_of(&self, old: &Registered) -> bool {
-        let (own, other) = (self.pinned.references(), old.references());
+        let own = self.pinned.references();
+        let other = old.references();
         own == other || (own.len() == other.len() && BTreeSet::from_iter(own) == BTreeSet::from_iter(other))
     }
 

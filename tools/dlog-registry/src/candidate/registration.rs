@@ -207,7 +207,9 @@ impl Candidate {
             Step::Parse(work) => return Ok(Step::Parse(work)),
             Step::Done(same) => same,
         };
-        if let Some(other) = others.first().filter(|_| same.is_none()) {
+        if let Some(other) = others.first()
+            && same.is_none()
+        {
             return Code::NotPermitted
                 .refuse(format!("the id {id} has another schema, in {}", subject::name_of(other)));
         }

@@ -57,7 +57,8 @@ impl Comparison<'_> {
     }
 
     fn compare_types(&mut self, read: Id, written: Id) -> Verdict {
-        let (reader, writer) = (self.reader, self.writer);
+        let reader = self.reader;
+        let writer = self.writer;
         match (reader.get(read), writer.get(written)) {
             (_, Type::Union(branches)) => branches.iter().try_for_each(|branch| self.compare(read, *branch)),
             (Type::Union(branches), _) => self.find_branch(branches, written),
@@ -92,11 +93,15 @@ impl Comparison<'_> {
 
     /// An alias without a namespace has that of its type.
     fn names_match(&self, read: Id, written: Id) -> bool {
-        let (name, old_name) = (self.reader.name(read), self.writer.name(written));
+        let name = self.reader.name(read);
+        let old_name = self.writer.name(written);
         let namespace = &name[..name.len() - short_name(name).len()];
-        let is_old_name = |alias: &String| match alias.contains('.') {
-            true => alias.trim_start_matches('.') == old_name,
-            false => old_name.strip_prefix(namespace) == Some(alias),
+        let is_old_name = |alias: &String| {
+            if alias.contains('.') {
+                alias.trim_start_matches('.') == old_name
+            } else {
+                old_name.strip_prefix(namespace) == Some(alias)
+            }
         };
         short_name(name) == short_name(old_name) || self.reader.types[read].aliases.iter().any(is_old_name)
     }

@@ -136,7 +136,8 @@ impl<'a> Decoder<'a> {
         while let Some(count) = self.block()? {
             for left in (0..count).rev() {
                 self.out.item()?;
-                let (unread, written) = (self.data.len(), self.out.bytes.len());
+                let unread = self.data.len();
+                let written = self.out.bytes.len();
                 self.value(item)?;
                 // Items without bytes are all alike, so too many of them show at the first.
                 if self.data.len() == unread {

@@ -82,7 +82,8 @@ fn bytes_as_characters(value: &Value) -> Result<Vec<u8>> {
 
 fn uuid(value: &Value) -> Result<[u8; 16]> {
     let digits = input::string(value)?.replace('-', "");
-    let number = u128::from_str_radix(&digits, 16).ok().filter(|_| digits.len() == 32 && !digits.starts_with('+'));
+    let number =
+        if digits.len() == 32 && !digits.starts_with('+') { u128::from_str_radix(&digits, 16).ok() } else { None };
     number.map(u128::to_be_bytes).ok_or_else(|| mismatch(value, "a UUID"))
 }
 
@@ -244,7 +245,8 @@ impl<'a> Encoder<'a> {
 
     /// The content of `{"BRANCH":value}`, unless that could be a value of the branch itself.
     fn without_branch_name<'v>(&self, branch: Id, value: &'v Value, spelling: Spelling) -> Option<&'v Value> {
-        let (avro, name) = (self.avro, self.avro.name(branch));
+        let avro = self.avro;
+        let name = self.avro.name(branch);
         let inner = value.as_object().filter(|object| object.len() == 1)?.get(name)?;
         let takes_objects =
             |id| matches!(avro.get(avro.unless_null(id)), Type::Record(..) | Type::Map(_) | Type::Union(_));
@@ -257,7 +259,9 @@ impl<'a> Encoder<'a> {
     }
 
     fn union(&mut self, branches: &[Id], value: &Value, place: Place) -> Result<()> {
-        if let Some(null) = self.avro.null_in(branches).filter(|_| value.is_null()) {
+        if let Some(null) = self.avro.null_in(branches)
+            && value.is_null()
+        {
             self.count(null);
             return Ok(());
         }

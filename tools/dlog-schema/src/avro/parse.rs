@@ -59,9 +59,10 @@ pub fn is_primitive(name: &str) -> bool {
 }
 
 pub fn full_name(name: &str, namespace: &str) -> String {
-    match name.contains('.') || namespace.is_empty() {
-        true => name.trim_start_matches('.').to_owned(),
-        false => format!("{namespace}.{name}"),
+    if name.contains('.') || namespace.is_empty() {
+        name.trim_start_matches('.').to_owned()
+    } else {
+        format!("{namespace}.{name}")
     }
 }
 
@@ -113,7 +114,8 @@ impl Parser {
     fn union(&mut self, branches: &[Value], namespace: &str) -> Result<Id> {
         let branches = branches.iter().map(|branch| self.parse(branch, namespace)).collect::<Result<Vec<_>>>()?;
         let mut names = BTreeSet::new();
-        let (mut numbers, mut others) = (0, 0);
+        let mut numbers = 0;
+        let mut others = 0;
         for Entry { name, plain, typed, .. } in branches.iter().map(|branch| &self.types[*branch]) {
             match plain {
                 Type::Union(_) => return Err(invalid("a union has a union as a branch")),

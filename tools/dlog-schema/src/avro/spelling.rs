@@ -10,7 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Java's parser takes comments, and many files begin with a licence.
 pub fn without_comments(text: &str) -> Cow<'_, str> {
     let mut kept = String::new();
-    let (mut copied, mut at, mut in_string) = (0, 0, false);
+    let mut copied = 0;
+    let mut at = 0;
+    let mut in_string = false;
     while let Some(found) = text[at..].find(['"', '\\', '/']) {
         let start = at + found;
         let rest = &text[start..];
@@ -115,7 +117,8 @@ impl Named {
             respell_attributes(field, "");
         }
         respell_attributes(&mut object, namespace);
-        let (known, definition) = (self.0.entry(name.clone()).or_default(), Value::Object(object));
+        let known = self.0.entry(name.clone()).or_default();
+        let definition = Value::Object(object);
         if known.all.last() != Some(&definition) {
             known.all.push(definition);
             known.uses.extend(uses);

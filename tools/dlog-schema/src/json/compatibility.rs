@@ -94,10 +94,10 @@ impl Comparison {
         let Some(one) = first_without_partner(&candidates, offered) else { return Ok(()) };
         // A part of the same shape tells best what has changed.
         let alike = (0..offered).map(|other| pair(one, other)).find(|(new, old)| new.shape == old.shape);
-        match alike.filter(|_| candidates[one].is_empty()) {
-            Some((new, old)) => self.compare(new, old),
-            None if each_of == Side::New => incompatible(format!("the condition {} is new", new[one].shape.name())),
-            None => incompatible(format!("no alternative is left for {}", old[one].shape.name())),
+        match alike {
+            Some((new, old)) if candidates[one].is_empty() => self.compare(new, old),
+            _ if each_of == Side::New => incompatible(format!("the condition {} is new", new[one].shape.name())),
+            _ => incompatible(format!("no alternative is left for {}", old[one].shape.name())),
         }
     }
 
@@ -118,9 +118,10 @@ impl Comparison {
                 None => Ok(()),
             },
             (Shape::Not, Shape::Not) => {
-                match fits(self.compare(old.inner(&old.json["not"]), new.inner(&new.json["not"])))? {
-                    true => Ok(()),
-                    false => incompatible("not excludes more values"),
+                if fits(self.compare(old.inner(&old.json["not"]), new.inner(&new.json["not"])))? {
+                    Ok(())
+                } else {
+                    incompatible("not excludes more values")
                 }
             }
             _ => other_shape(new, old),
@@ -130,7 +131,8 @@ impl Comparison {
     fn compare_typed(&mut self, kind: Type, new: Node<'_>, old: Node<'_>) -> Verdict {
         let (lower, upper) = bounds(kind);
         for (keyword, sign) in lower.iter().map(|it| (it, 1.0)).chain(upper.iter().map(|it| (it, -1.0))) {
-            let (bound, old_bound) = (&new.json[keyword], &old.json[keyword]);
+            let bound = &new.json[keyword];
+            let old_bound = &old.json[keyword];
             let is_wider = bound.as_f64().zip(old_bound.as_f64()).is_some_and(|(new, old)| sign * new <= sign * old);
             // Draft 4 has a switch in place of an exclusive bound.
             if !bound.is_null() && *bound != false && bound != old_bound && !is_wider {

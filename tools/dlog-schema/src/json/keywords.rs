@@ -79,7 +79,8 @@ fn own_regex(pattern: &str) -> Option<regress::Regex> {
 }
 
 fn library_takes(pattern: &str) -> bool {
-    let (mut compiler, url) = (Compiler::new(), "registry:///pattern");
+    let mut compiler = Compiler::new();
+    let url = "registry:///pattern";
     compiler.add_resource(url, json!({"pattern": pattern})).is_ok()
         && compiler.compile(url, &mut Schemas::new()).is_ok()
 }

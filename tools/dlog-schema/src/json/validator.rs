@@ -72,8 +72,8 @@ impl Validator {
         let Err(all) = self.compiled.validate(value, self.root) else { return Ok(()) };
         // Of several alternatives, the first is no more to blame than the others.
         let mut first = &all;
-        while let Some(cause) =
-            first.causes.first().filter(|_| !matches!(first.kind, ErrorKind::AnyOf | ErrorKind::OneOf(_)))
+        while let Some(cause) = first.causes.first()
+            && !matches!(first.kind, ErrorKind::AnyOf | ErrorKind::OneOf(_))
         {
             first = cause;
         }

@@ -99,8 +99,10 @@ impl Comparison<'_> {
     }
 
     fn compare_fields(&mut self, new: &Field, old: &Field) -> Verdict {
-        let (reader, writer) = (self.reader, self.writer);
-        let (name, old_name) = (reader.type_name(new), writer.type_name(old));
+        let reader = self.reader;
+        let writer = self.writer;
+        let name = reader.type_name(new);
+        let old_name = writer.type_name(old);
         match (new.kind, old.kind) {
             (Kind::Message(read), Kind::Message(written)) if name == old_name && new.is_group == old.is_group => {
                 self.add(read, written);
@@ -132,7 +134,7 @@ fn compare_oneofs(new: &Message, old: &Message) -> Verdict {
             members[index] = (count + 1, entering.or(old_field.oneof.is_none().then_some(field)));
         }
     }
-    match members.into_iter().find_map(|(count, entering)| entering.filter(|_| count > 1)) {
+    match members.into_iter().find_map(|(count, entering)| if count > 1 { entering } else { None }) {
         Some(field) => within(&field.name, incompatible("a field can't enter a oneof beside another existing one")),
         None => Ok(()),
     }

@@ -29,7 +29,8 @@ impl Message {
 impl Protobuf {
     /// Writes the content of a message, without a tag and a length.
     pub fn encode(&self, id: Id, value: &Value, level: usize, out: &mut Vec<u8>) -> Result<()> {
-        let (message, level) = (&self.messages[id], limits::deeper(level)?);
+        let message = &self.messages[id];
+        let level = limits::deeper(level)?;
         match (message.form, value) {
             (Form::Wrapper, _) => self.field(&message.fields[0], value, level, out)?,
             (Form::Value, _) => {
@@ -49,7 +50,8 @@ impl Protobuf {
             }
             (Form::Timestamp, _) => {
                 let nanos = Temporal::Utc.read(value)?;
-                let (seconds, nanos) = (nanos.div_euclid(SECOND) as i64, nanos.rem_euclid(SECOND) as i32);
+                let seconds = nanos.div_euclid(SECOND) as i64;
+                let nanos = nanos.rem_euclid(SECOND) as i32;
                 out.extend(prost_types::Timestamp { seconds, nanos }.encode_to_vec());
             }
             (Form::Date, _) => {
@@ -189,7 +191,8 @@ impl Protobuf {
     }
 
     fn map(&self, number: u32, entry: &Message, value: &Value, level: usize, out: &mut Vec<u8>) -> Result<()> {
-        let (keys, items) = (&entry.fields[0], &entry.fields[1]);
+        let keys = &entry.fields[0];
+        let items = &entry.fields[1];
         for (name, item) in input::sorted(value)? {
             let key = match (keys.kind, name.parse()) {
                 (Kind::Scalar(Type::Bool), Ok(truth)) => Value::Bool(truth),

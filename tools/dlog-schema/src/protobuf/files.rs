@@ -37,7 +37,9 @@ pub enum Origin {
 }
 
 pub fn parse(schema: &Schema, import: impl Fn(&str) -> Option<String>) -> Result<Files> {
-    let (mut bytes, mut references, mut declarations) = (schema.bytes(), schema.references.len(), 0);
+    let mut bytes = schema.bytes();
+    let mut references = schema.references.len();
+    let mut declarations = 0;
     let mut files = Files { parsed: vec![File::parse("", &schema.text, &mut declarations)?], missing: Vec::new() };
     let mut wanted = files.parsed[0].proto.dependency.clone();
     let mut seen = BTreeSet::new();
@@ -143,7 +145,8 @@ fn decode_descriptor(text: &str, declarations: &mut usize) -> Result<Option<Sour
 
 /// Counts the blocks, statements and items of lists, and checks the levels of brackets.
 fn count_declarations(mut text: &str) -> Result<usize> {
-    let (mut count, mut level) = (0, 0_usize);
+    let mut count = 0;
+    let mut level = 0_usize;
     while let Some(at) = text.find(['{', '[', '<', '}', ']', '>', ';', ',', '/', '"', '\'']) {
         let (sign, rest) = text[at..].split_at(1);
         let after = |end: &str| rest.split_once(end).map_or("", |(_, after)| after);

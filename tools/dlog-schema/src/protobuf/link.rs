@@ -169,7 +169,8 @@ impl<'a> Linker<'a> {
         } else {
             Kind::Scalar(proto.r#type())
         };
-        let (is_repeated, is_message) = (proto.label() == Label::Repeated, matches!(kind, Kind::Message(_)));
+        let is_repeated = proto.label() == Label::Repeated;
+        let is_message = matches!(kind, Kind::Message(_));
         let packed = proto.options.as_ref().and_then(|it| it.packed.or(switch(&it.uninterpreted_option, "packed")));
         let is_explicit = proto.proto3_optional() || proto.oneof_index.is_some() || !self.is_proto3(file);
         Ok(Field {
@@ -221,7 +222,8 @@ impl<'a> Linker<'a> {
 /// Sorts and checks the fields of a message.
 fn finish(message: &mut Message) -> Result<()> {
     message.fields.sort_by_key(|field| field.number);
-    let (mut names, mut last) = (BTreeSet::new(), 0);
+    let mut names = BTreeSet::new();
+    let mut last = 0;
     for Field { name, number, oneof, .. } in &message.fields {
         if !names.insert(name) || *number == last {
             return Err(Error::new(format!("{} has the field {name}, or its number, twice", message.name)));

@@ -76,10 +76,10 @@ pub fn quoted(bytes: &[u8]) -> String {
 
 fn options_of(options: &[UninterpretedOption]) -> Vec<String> {
     let one = |option: &UninterpretedOption| {
-        let parts = option.name.iter().map(|part| match part.is_extension {
-            true => format!("({})", part.name_part),
-            false => part.name_part.clone(),
-        });
+        let parts = option
+            .name
+            .iter()
+            .map(|part| if part.is_extension { format!("({})", part.name_part) } else { part.name_part.clone() });
         let values = [
             option.identifier_value.clone(),
             option.positive_int_value.map(|number| number.to_string()),
@@ -174,7 +174,7 @@ impl Printer {
         let inline =
             self.types(&message.nested_type, &message.enum_type, message.field.iter().chain(&message.extension));
         // An `optional` has a oneof to itself.
-        let oneof_of = |field: &FieldDescriptorProto| field.oneof_index.filter(|_| !field.proto3_optional());
+        let oneof_of = |field: &FieldDescriptorProto| if field.proto3_optional() { None } else { field.oneof_index };
         let mut oneofs: BTreeMap<i32, Vec<&FieldDescriptorProto>> = BTreeMap::new();
         for field in &message.field {
             oneof_of(field).into_iter().for_each(|index| oneofs.entry(index).or_default().push(field));
@@ -222,7 +222,8 @@ impl Printer {
             };
             options.insert(0, format!("default = {value}"));
         }
-        let (name, rest) = (field.name(), format!("= {}{}", field.number(), in_brackets(&options)));
+        let name = field.name();
+        let rest = format!("= {}{}", field.number(), in_brackets(&options));
         match inline.get(crate::short_name(field.type_name())) {
             Some(group) if field.r#type() == Type::Group => {
                 self.block(&format!("{label}group {} {rest}", group.name()), |printer| printer.members(group));

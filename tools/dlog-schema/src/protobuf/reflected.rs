@@ -103,7 +103,8 @@ fn spelled(options: &DynamicMessage) -> DynamicMessage {
     let mut all = Vec::new();
     for (name, kind, value) in members(options).filter(|(name, ..)| name.name_part != OPTIONS_AS_TEXT) {
         for value in value.as_list().unwrap_or(std::slice::from_ref(value)) {
-            let (name, identifier_value) = (vec![name.clone()], Some(text_of(&kind, value)));
+            let name = vec![name.clone()];
+            let identifier_value = Some(text_of(&kind, value));
             let mut option = DynamicMessage::new(item.clone());
             if option.transcode_from(&UninterpretedOption { name, identifier_value, ..Default::default() }).is_ok() {
                 all.push(Value::Message(option));
@@ -141,9 +142,12 @@ fn text_of(kind: &Kind, value: &Value) -> String {
             list(BTreeSet::from_iter(entries).into_iter().collect())
         }
         (_, Value::Message(message)) => {
-            let member = |(name, kind, value): (NamePart, Kind, _)| match name.is_extension {
-                true => format!("[{}]: {}", name.name_part, text_of(&kind, value)),
-                false => format!("{}: {}", name.name_part, text_of(&kind, value)),
+            let member = |(name, kind, value): (NamePart, Kind, _)| {
+                if name.is_extension {
+                    format!("[{}]: {}", name.name_part, text_of(&kind, value))
+                } else {
+                    format!("{}: {}", name.name_part, text_of(&kind, value))
+                }
             };
             format!("{{ {} }}", Vec::from_iter(members(message).map(member)).join(", "))
         }

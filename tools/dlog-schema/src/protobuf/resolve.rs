@@ -19,9 +19,12 @@ impl Protobuf {
         let own = (0..self.messages.len()).filter(|id| self.is_own(*id));
         let mut waiting = VecDeque::from_iter(own.filter_map(|id| Some((id, partner(id)?))));
         let mut table = self.clone();
-        let (mut messages, mut enums, mut added_bytes) = (BTreeSet::new(), BTreeSet::new(), 0);
+        let mut messages = BTreeSet::new();
+        let mut enums = BTreeSet::new();
+        let mut added_bytes = 0;
         while let Some((id, partner)) = waiting.pop_front() {
-            let (message, wanted) = (&mut table.messages[id], &reader.messages[partner]);
+            let message = &mut table.messages[id];
+            let wanted = &reader.messages[partner];
             if message.form != Form::Plain || wanted.form != Form::Plain || !messages.insert(id) {
                 continue;
             }
@@ -82,7 +85,8 @@ impl Message {
     fn adopt_names(&mut self, wanted: &Message, is_by_name: bool) -> Vec<(Kind, Kind)> {
         let by_name = BTreeMap::from_iter(wanted.fields.iter().map(|field| (&field.name, field)));
         let is_message = |field: &Field| matches!(field.kind, Kind::Message(_));
-        let (mut pairs, mut taken) = (Vec::new(), BTreeMap::new());
+        let mut pairs = Vec::new();
+        let mut taken = BTreeMap::new();
         for field in &mut self.fields {
             let by_number = wanted.index_of(field.number).map(|index| &wanted.fields[index]);
             let Some(new) = (if is_by_name { by_name.get(&field.name).copied() } else { by_number }) else { continue };

@@ -76,7 +76,8 @@ impl Queue {
 
     /// The `declared` topics will exist when the change is made.
     pub async fn compare(&self, client: &Client, declared: &[Topic]) -> anyhow::Result<Difference<Change<'_>>> {
-        let (admin, object) = (client.admin(), format!("queue {}", escape(&self.name)));
+        let admin = client.admin();
+        let object = format!("queue {}", escape(&self.name));
         let cannot = || format!("{}: can't apply {object}", self.place);
         let found = match admin.describe_queue(&self.name).await {
             Ok(found) => Some(found),
@@ -186,7 +187,9 @@ fn texts(settings: &QueueSettings) -> [(&'static str, Option<String>); 9] {
 
 impl Change<'_> {
     pub async fn apply(&self, client: &Client) -> Result<(), Error> {
-        let (admin, name, mut settings) = (client.admin(), &self.queue.name, self.queue.settings.clone());
+        let admin = client.admin();
+        let name = &self.queue.name;
+        let mut settings = self.queue.settings.clone();
         if self.added.is_empty() {
             settings.from = None;
         }

@@ -47,7 +47,8 @@ pub enum Change<'a> {
 impl Topic {
     pub fn parse(entry: &Entry<'_>) -> anyhow::Result<Topic> {
         let fields = entry.fields(&["partitions", "replicas", "config"])?;
-        let (mut config, mut places) = (Config::new(), BTreeMap::new());
+        let mut config = Config::new();
+        let mut places = BTreeMap::new();
         for setting in fields.table("config")?.into_iter().flat_map(Entry::flattened) {
             let items = setting.items().iter().map(Entry::text).collect::<anyhow::Result<Vec<_>>>()?;
             // As text, it would restore the default.
@@ -152,9 +153,12 @@ impl Topic {
         listed: &[TopicSummary],
         delaying: &[&str],
     ) -> Result<Difference<Change<'_>>, Error> {
-        let (name, id) = (self.name.as_str(), TopicId(found.id));
+        let name = self.name.as_str();
+        let id = TopicId(found.id);
         let admin = client.admin().only_topic(id);
-        let (mut details, mut after, mut replicas) = (Vec::new(), found.config.clone(), None);
+        let mut details = Vec::new();
+        let mut after = found.config.clone();
+        let mut replicas = None;
         // The description has the present replicas, which differ from the intended number during a move.
         let intended = listed.iter().find(|topic| topic.id == found.id).map(|topic| topic.replicas);
         if let Some(count) = self.replicas.filter(|count| Some(*count) != intended) {
@@ -163,7 +167,9 @@ impl Topic {
                 details.push(setting("replicas", &count.to_string(), Some(&plan.before.to_string())));
                 replicas = Some(count);
             }
-            if let Some(risk) = risk(count).filter(|_| count < plan.before) {
+            if let Some(risk) = risk(count)
+                && count < plan.before
+            {
                 out::note(format!("warning: topic {name} loses replicas: {risk}"));
             }
             after = plan.config;
@@ -245,7 +251,8 @@ impl Change<'_> {
                 }
             }
             Change::Alter { topic, id, has_settings, replicas, partitions } => {
-                let (admin, name) = (client.admin().only_topic(id), topic.name.as_str());
+                let admin = client.admin().only_topic(id);
+                let name = topic.name.as_str();
                 let config = if has_settings { topic.config.clone() } else { Config::new() };
                 if let Some(count) = replicas {
                     admin.change_replicas(name, count, config, false).await?;

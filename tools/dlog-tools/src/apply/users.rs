@@ -85,7 +85,8 @@ impl User {
 
     /// `found` is missing for a new user, and for `*` without grants and quotas.
     fn difference(&self, found: Option<&show::User>, options: Options) -> anyhow::Result<Difference<Change>> {
-        let (mut details, mut request) = (Vec::new(), ChangeAccessRequest::default());
+        let mut details = Vec::new();
+        let mut request = ChangeAccessRequest::default();
         if found.is_none() && self.name != EVERY_USER {
             details.push("create".to_owned());
             request.create_users.push(self.name.clone());
@@ -176,7 +177,8 @@ pub async fn compare(
     if !access.closed {
         out::note("warning: authentication is off, so no grant is enforced: see `dlog cluster close --dry-run`");
     }
-    let (all, own) = (show::User::all(&access), security.who_am_i().await?.user);
+    let all = show::User::all(&access);
+    let own = security.who_am_i().await?.user;
     let mut declared = Vec::from_iter(declared);
     declared.sort_by_key(|user| user.name == own || user.name == EVERY_USER);
     let mut compared = Vec::new();

@@ -184,7 +184,8 @@ impl Archive {
             Some(known) => {
                 check_version(&path, known.version)?;
                 if known.cluster_id != cluster_id {
-                    let (dir, other) = (dir.display(), known.cluster_id);
+                    let dir = dir.display();
+                    let other = known.cluster_id;
                     bail!(
                         "{dir} has a backup of cluster {other}, but this is cluster {cluster_id}; use \
                          another directory"

@@ -45,7 +45,8 @@ async fn up_to<T: Send + 'static>(
     limit: usize,
     jobs: impl IntoIterator<Item = impl Future<Output = anyhow::Result<T>> + Send + 'static>,
 ) -> anyhow::Result<Vec<T>> {
-    let (mut running, mut results) = (JoinSet::new(), Vec::new());
+    let mut running = JoinSet::new();
+    let mut results = Vec::new();
     let mut jobs = jobs.into_iter().enumerate();
     loop {
         while running.len() < limit

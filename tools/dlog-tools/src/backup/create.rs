@@ -122,7 +122,8 @@ impl Backup {
     }
 
     async fn save(self: &Arc<Self>) -> anyhow::Result<Results> {
-        let (before, sees_all) = (self.source.topics().await?, sees_all(&self.source.client).await?);
+        let before = self.source.topics().await?;
+        let sees_all = sees_all(&self.source.client).await?;
         let (chosen, mut left_out) =
             selection::choose(before.keys().cloned().collect(), &self.args.topic, "the cluster")?;
         let is_deleted = |name: &str| sees_all && !before.contains_key(name);

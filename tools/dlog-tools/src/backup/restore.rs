@@ -151,7 +151,8 @@ impl Restore {
     async fn plans(&self, saved: Vec<TopicFile>) -> anyhow::Result<Vec<TopicPlan>> {
         let there = topics::current(&self.client).await?;
         let nodes = usable_nodes(&self.client).await.context("can't list the nodes")?;
-        let (timeout, keeps_offsets) = (self.args.client.timeout(), self.args.keep_offsets);
+        let timeout = self.args.client.timeout();
+        let keeps_offsets = self.args.keep_offsets;
         let planner =
             Planner { client: self.client.clone(), archive: Arc::clone(&self.archive), timeout, nodes, keeps_offsets };
         if !self.args.ignore_schemas {
@@ -162,7 +163,8 @@ impl Restore {
             let id = there.get(&name).map(|shape| shape.id);
             planner.clone().plan(topic, name, id)
         }));
-        let (mut plans, mut refused) = (Vec::new(), Vec::new());
+        let mut plans = Vec::new();
+        let mut refused = Vec::new();
         for planned in concurrent::topics(jobs).await? {
             match planned {
                 Ok(plan) => plans.push(plan),
@@ -249,7 +251,8 @@ impl Restore {
 
     /// Creates the topic, or gives it the partitions and settings that the restore needs.
     async fn prepare(&self, plan: &TopicPlan) -> anyhow::Result<TopicId> {
-        let (admin, name) = (self.client.admin(), &plan.name);
+        let admin = self.client.admin();
+        let name = &plan.name;
         let Some(id) = plan.there else { return Ok(TopicId(admin.create_topic(plan.new_topic()).await?.topic_id)) };
         if !plan.is_done() {
             check_id(plan, id, topics::current_id(&self.client, name).await?)?;
@@ -262,7 +265,8 @@ impl Restore {
     }
 
     async fn fill(&self, plan: &TopicPlan, id: TopicId, meter: &Arc<Meter>) -> anyhow::Result<Vec<Damage>> {
-        let (admin, topic) = (self.client.admin(), &plan.topic);
+        let admin = self.client.admin();
+        let topic = &plan.topic;
         let tiering = {
             let _alone = self.enabling_tiering.lock().await;
             tiering::enable(&self.client, plan, false).await?
@@ -273,12 +277,14 @@ impl Restore {
         let lacking =
             topic.partitions.iter().zip(&plan.missing).filter(|(_, missing)| **missing > 0 || plan.keeps_offsets);
         let jobs = lacking.map(|(has, _)| {
-            let (client, timeout) = (self.client.clone(), self.args.client.timeout());
+            let client = self.client.clone();
+            let timeout = self.args.client.timeout();
             let replicas = Replicas { client, topic: name.clone(), id, partition: has.partition, timeout };
             let path = self.archive.partition_path(&topic.name, has.partition);
             let restore =
                 PartitionRestore { replicas, config: config.clone(), path, has: *has, meter: Arc::clone(meter) };
-            let (keeps_offsets, offsets) = (plan.keeps_offsets, topic.offsets(has));
+            let keeps_offsets = plan.keeps_offsets;
+            let offsets = topic.offsets(has);
             async move { if keeps_offsets { keeping::fill(restore, offsets).await } else { restore.run().await } }
         });
         let filled = concurrent::partitions(jobs.collect::<Vec<_>>()).await?;

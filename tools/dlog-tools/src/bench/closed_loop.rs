@@ -52,7 +52,8 @@ impl ClosedLoop {
         workers: Vec<impl Worker>,
         stop: &CancellationToken,
     ) -> anyhow::Result<Figures> {
-        let (latencies, begins) = (Histogram::new_with_bounds(1, LATENCY_US_MAX, 3)?, Instant::now() + self.warm_up);
+        let latencies = Histogram::new_with_bounds(1, LATENCY_US_MAX, 3)?;
+        let begins = Instant::now() + self.warm_up;
         let measured = Mutex::new(Measured { latencies, errors: 0, last_error: None });
         let run = Arc::new(Run {
             span: begins..begins + self.duration,
@@ -97,9 +98,10 @@ impl Run {
             if Instant::now() >= self.span.start {
                 self.note(result, began.elapsed());
             }
-            match has_failed {
-                true => tokio::time::sleep(PAUSE_AFTER_ERROR).await,
-                false => _ = self.records.fetch_add(records, Ordering::Relaxed),
+            if has_failed {
+                tokio::time::sleep(PAUSE_AFTER_ERROR).await
+            } else {
+                _ = self.records.fetch_add(records, Ordering::Relaxed);
             }
         }
     }

@@ -123,7 +123,8 @@ fn measure(dir: &Path, kind: Kind, duration: Duration, stop: &AtomicBool) -> any
     }
     let large = open(dir, "large", kind)?;
     let block = vec![7u8; LARGE];
-    let (mut at, mut bytes) = (0, 0u64);
+    let mut at = 0;
+    let mut bytes = 0u64;
     let began = Instant::now();
     while goes_on(began) {
         write_sync(&large, &block, &mut at, kind)?;
@@ -133,7 +134,8 @@ fn measure(dir: &Path, kind: Kind, duration: Duration, stop: &AtomicBool) -> any
     for name in ["small", "large"] {
         std::fs::remove_file(dir.join(name))?;
     }
-    let (p50_us, p99_us) = (latencies.value_at_quantile(0.5), latencies.value_at_quantile(0.99));
+    let p50_us = latencies.value_at_quantile(0.5);
+    let p99_us = latencies.value_at_quantile(0.99);
     Ok(Measured { kind, p50_us, p99_us, mb_per_s })
 }
 

@@ -89,7 +89,8 @@ impl KvArgs {
         let table = client.table(name).await.with_context(|| format!("can't use table {name}"))?.with_read(level);
         let clients =
             stop.run_until_cancelled(self.fill(&table)).await.context("interrupted before the measurement began")??;
-        let (admin, LoadArgs { duration, record_bytes, acks, .. }) = (client.admin(), self.load.clone());
+        let admin = client.admin();
+        let LoadArgs { duration, record_bytes, acks, .. } = self.load.clone();
         let durability = durability(acks, &admin.describe_topic(name).await?);
         let load = ClosedLoop {
             warm_up: self.warm_up,
@@ -104,15 +105,18 @@ impl KvArgs {
 
     /// Writes all keys, and deals them out to the clients.
     async fn fill(&self, table: &Table) -> anyhow::Result<Vec<TableClient>> {
-        let (value, operation) = (random_value(self.load.record_bytes), self.operation);
+        let value = random_value(self.load.record_bytes);
+        let operation = self.operation;
         let mut clients = Vec::from_iter((0..self.clients).map(|number| {
             let random = fastrand::Rng::with_seed(number.into());
             TableClient { table: table.clone(), operation, value: value.clone(), keys: Vec::new(), random }
         }));
-        let (mut numbers, mut puts) = (0..self.keys, JoinSet::new());
+        let mut numbers = 0..self.keys;
+        let mut puts = JoinSet::new();
         loop {
             for number in numbers.by_ref().take(FILL_WINDOW - puts.len()) {
-                let (table, value) = (table.clone(), value.clone());
+                let table = table.clone();
+                let value = value.clone();
                 puts.spawn(async move { table.put(key(number), value).await.map(|revision| (number, revision)) });
             }
             let Some(put) = puts.join_next().await else { return Ok(clients) };
@@ -125,7 +129,9 @@ impl KvArgs {
 impl Worker for TableClient {
     async fn operate(&mut self) -> anyhow::Result<()> {
         let at = self.random.usize(..self.keys.len());
-        let (key, value, revision) = (key(self.keys[at].0), self.value.clone(), &mut self.keys[at].1);
+        let key = key(self.keys[at].0);
+        let value = self.value.clone();
+        let revision = &mut self.keys[at].1;
         *revision = match self.operation {
             Operation::Put => self.table.put(key, value).await?,
             Operation::Swap => {

@@ -102,7 +102,8 @@ impl Load {
         let (measured, before) = tokio::join!(sending, before);
         let took = Instant::now().saturating_duration_since(begins);
         drop(progress);
-        let (measured, after) = (measured?, node_stats(&admin).await);
+        let measured = measured?;
+        let after = node_stats(&admin).await;
         if let Some(error) = &measured.last_error {
             out::note(format!("{} records failed, the last with: {error}", measured.errors));
         }

@@ -98,7 +98,8 @@ impl Order {
     /// The producer of a call, and the partitions of its records. Every producer writes to every
     /// partition.
     fn place(&self, call: u64) -> (usize, impl Iterator<Item = u32>) {
-        let (producer, own) = (call % self.producers, call / self.producers * self.together);
+        let producer = call % self.producers;
+        let own = call / self.producers * self.together;
         let partition = move |record: u64| ((record / self.stay + producer) % self.partitions) as u32;
         (producer as usize, (own..own + self.together).map(partition))
     }
@@ -215,8 +216,10 @@ async fn send_closed(
     let next = Arc::new(AtomicU64::new(0));
     let mut slots = JoinSet::new();
     for _ in 0..u64::from(window) / sender.order.together {
-        let (sender, next) = (Arc::clone(&sender), Arc::clone(&next));
-        let (measured, stop) = (Arc::clone(measured), stop.clone());
+        let sender = Arc::clone(&sender);
+        let next = Arc::clone(&next);
+        let measured = Arc::clone(measured);
+        let stop = stop.clone();
         slots.spawn(async move {
             loop {
                 let from = Instant::now();
@@ -255,7 +258,8 @@ async fn send_due(
                 None => break,
             },
         };
-        let (sender, measured) = (Arc::clone(&sender), Arc::clone(measured));
+        let sender = Arc::clone(&sender);
+        let measured = Arc::clone(measured);
         let from = if open.is_some() { due_at } else { Instant::now() };
         tokio::spawn(async move {
             sender.measure(number, from, span, &measured).await;

@@ -62,7 +62,8 @@ impl TransactionLoad {
             () = stop.cancelled() => bail!("interrupted before the measurement began"),
         };
         let TransactionLoad { warm_up, duration, records, record_bytes, .. } = *self;
-        let (what, durability) = ("begin to commit", durability(self.options.acks, &described));
+        let what = "begin to commit";
+        let durability = durability(self.options.acks, &described);
         let load = ClosedLoop { warm_up, duration, records: records.into(), record_bytes, what, durability };
         let figures = load.run(&admin, committers, stop).await?;
         Ok(Figures { transactions: Some(figures.latencies.len()), ..figures })
@@ -72,11 +73,14 @@ impl TransactionLoad {
     async fn start_committers(&self, client: &Client, topic: &str, partitions: u32) -> anyhow::Result<Vec<Committer>> {
         let mut options = TransactionOptions::default();
         options.producer = ProducerOptions { linger: options.producer.linger, ..self.options.clone() };
-        let (mut committers, value) = (Vec::new(), random_value(self.record_bytes));
+        let mut committers = Vec::new();
+        let value = random_value(self.record_bytes);
         for _ in 0..self.producers {
             let producer = client.unnamed_transactional_producer(options.clone()).await;
             let producer = producer.context("can't create a transactional producer")?;
-            let (topic, partitions, value) = (topic.to_owned(), (0..partitions).cycle(), value.clone());
+            let topic = topic.to_owned();
+            let partitions = (0..partitions).cycle();
+            let value = value.clone();
             let mut committer = Committer { producer, topic, partitions, records: self.records, value };
             committer.operate().await.context("can't commit a transaction")?;
             committers.push(committer);

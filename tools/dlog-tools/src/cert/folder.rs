@@ -153,7 +153,8 @@ impl Folder {
         // The metrics port has no authentication and reveals topic names.
         let (data_dir, ops) =
             if is_here { (name, address.to_owned()) } else { ("/var/lib/dlog", format!("127.0.0.1:{port}")) };
-        let (listen, ops) = (beside(address, -1)?, beside(&ops, 1)?);
+        let listen = beside(address, -1)?;
+        let ops = beside(&ops, 1)?;
         let settings = format!(
             "name = \"{name}\"\n{cluster}\ncerts = \".\"\ndata_dir = \"{data_dir}\"\n\
              listen = \"{listen}\"\npeer_listen = \"{address}\"\nops_listen = \"{ops}\"\n"

@@ -25,18 +25,22 @@ pub fn of_file(path: &Path) -> anyhow::Result<Chain> {
 
 /// Prints the certificates of a file or a running node.
 pub async fn show(of: &str, output: Output) -> anyhow::Result<Exit> {
-    let chain = match Path::new(of).exists() {
-        true => of_file(Path::new(of))?,
-        false => tls::shown_by(of).await.with_context(|| format!("{of} is neither a file nor a node that uses TLS"))?,
+    let chain = if Path::new(of).exists() {
+        of_file(Path::new(of))?
+    } else {
+        tls::shown_by(of).await.with_context(|| format!("{of} is neither a file nor a node that uses TLS"))?
     };
-    let (mut text, mut documents) = (String::new(), Vec::new());
+    let mut text = String::new();
+    let mut documents = Vec::new();
     for link in chain.links() {
-        let (Fields { from, until, names, is_ca, subject, .. }, fingerprint) =
-            (Fields::of(&link)?, link.fingerprint().to_string());
-        let shown = match names.is_empty() {
-            true if is_ca => "a CA".to_owned(),
-            true => format!("{}: it has no subject alternative names", escape(&subject)),
-            false => escape(&names.join(", ")).into_owned(),
+        let Fields { from, until, names, is_ca, subject, .. } = Fields::of(&link)?;
+        let fingerprint = link.fingerprint().to_string();
+        let shown = if !names.is_empty() {
+            escape(&names.join(", ")).into_owned()
+        } else if is_ca {
+            "a CA".to_owned()
+        } else {
+            format!("{}: it has no subject alternative names", escape(&subject))
         };
         text += &format!("for          {shown}\nvalid        {from} to {until}\nfingerprint  {fingerprint}\n");
         documents.push(json!({"names": names, "from": from.as_millisecond(), "until": until.as_millisecond(), "fingerprint": fingerprint}));

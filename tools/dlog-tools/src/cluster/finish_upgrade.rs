@@ -31,12 +31,11 @@ pub async fn finish_upgrade(args: FinishUpgradeArgs) -> anyhow::Result<Exit> {
         }))?;
         return Ok(Exit::Done);
     }
-    match args.dry_run {
-        true => {
-            out::line(&summary(&answer, true))?;
-            out::note("nothing was changed");
-        }
-        false => out::note(summary(&answer, false)),
+    if args.dry_run {
+        out::line(&summary(&answer, true))?;
+        out::note("nothing was changed");
+    } else {
+        out::note(summary(&answer, false));
     }
     Ok(Exit::Done)
 }

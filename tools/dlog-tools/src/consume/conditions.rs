@@ -37,7 +37,8 @@ pub struct Typed<'a> {
 impl Conditions {
     pub fn new(filter: &Filter) -> Conditions {
         let part = |conditions: Vec<Condition>| Filter::new(conditions).expect("they are fewer than in a valid filter");
-        let (mut fields, mut others) = (Vec::new(), Vec::new());
+        let mut fields = Vec::new();
+        let mut others = Vec::new();
         for condition in filter.conditions().iter().cloned() {
             match Pointer::new(condition.name()) {
                 Ok(pointer) if holds(condition.test(), Ordering::Equal).is_some() => fields.push(OnField {

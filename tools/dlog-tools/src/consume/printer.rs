@@ -131,14 +131,15 @@ impl<W: Write> Printer<W> {
             offset: offset.0,
             timestamp_ms: record.timestamp.0,
             key: record.key.as_ref(),
-            value: record.value.as_ref().filter(|_| !omits_value),
+            value: if omits_value { None } else { record.value.as_ref() },
             headers: &record.headers,
             schemas,
         };
         self.left -= 1;
-        let written = match omits_value {
-            true => self.format.write_without_value(self.sink.buffer(), &view, self.selection.value_bytes(&record)),
-            false => self.format.write(self.sink.buffer(), &view),
+        let written = if omits_value {
+            self.format.write_without_value(self.sink.buffer(), &view, self.selection.value_bytes(&record))
+        } else {
+            self.format.write(self.sink.buffer(), &view)
         };
         out::check(written.and_then(|()| self.sink.settle()))
     }

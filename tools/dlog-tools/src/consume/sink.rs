@@ -46,7 +46,8 @@ impl<W: Write> Sink<W> {
 
 /// Whether the reader of standard output or of standard error has closed it.
 pub fn is_reader_gone() -> bool {
-    let (out, err) = (io::stdout(), io::stderr());
+    let out = io::stdout();
+    let err = io::stderr();
     let mut watched = [PollFd::new(&out, PollFlags::empty()), PollFd::new(&err, PollFlags::empty())];
     poll(&mut watched, Some(&Timespec::default())).is_ok_and(|count| count > 0)
 }

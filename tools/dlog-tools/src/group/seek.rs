@@ -46,8 +46,10 @@ fn place(text: &str) -> Result<From, String> {
 }
 
 pub(super) async fn seek(args: SeekArgs, kind: Kind) -> anyhow::Result<Exit> {
-    let (group, (topic, partition)) = (format!("{} {}", kind.word(), escape(&args.group)), &args.topic);
-    let (admin, cannot) = (args.client.connect().await?.admin(), || format!("can't move {group}"));
+    let group = format!("{} {}", kind.word(), escape(&args.group));
+    let (topic, partition) = &args.topic;
+    let admin = args.client.connect().await?.admin();
+    let cannot = || format!("can't move {group}");
     let jobs = kind.check(&admin, &args.group, (&[topic.as_str()], *partition)).await.with_context(cannot)?;
     let moves = seeking::plan(&admin, &args.group, topic.as_str(), partition.as_slice(), args.to).await;
     let moves = similar::explain(&admin, topic.as_str(), moves).await.with_context(cannot)?;

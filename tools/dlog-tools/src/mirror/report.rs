@@ -71,9 +71,12 @@ pub fn print(output: Output, Report { facts, verdict }: &Report) -> anyhow::Resu
 }
 
 fn lag_text(topic: &Topic, state: State) -> String {
-    let lag = |number: usize| match number < topic.copied_partitions().len() || state == State::Promoted {
-        true => topic.lag(number, state),
-        false => topic.partitions[number].source.map(|it| it.high_watermark.saturating_sub(it.log_start)),
+    let lag = |number: usize| {
+        if number < topic.copied_partitions().len() || state == State::Promoted {
+            topic.lag(number, state)
+        } else {
+            topic.partitions[number].source.map(|it| it.high_watermark.saturating_sub(it.log_start))
+        }
     };
     let sum = (0..topic.partitions.len()).try_fold(0, |sum, number| Some(lag(number)?.saturating_add(sum)));
     sum.map_or_else(|| "-".to_owned(), |lag| lag.to_string())
@@ -133,7 +136,7 @@ pub fn print_verified(
             out::note(format!("{name}/{partition}: the record at offset {offset} is {why} in dlog"));
         }
     }
-    tell(&verdict.findings, |finding| is_alarm(finding).filter(|_| finding.code != "records_differ"));
+    tell(&verdict.findings, |finding| if finding.code != "records_differ" { is_alarm(finding) } else { None });
     let has = |severity| verdict.findings.iter().any(|finding| finding.severity == severity);
     if has(Severity::Loss) || compared.iter().any(|(.., differences)| !differences.is_empty()) {
         Ok(Exit::ConditionFailed)

@@ -75,9 +75,10 @@ pub async fn change(args: LongArgs, change: NodeChange) -> anyhow::Result<Exit> 
     }
     if dry_run {
         let lines: Vec<String> = answer.steps.iter().map(planned).collect();
-        match lines.is_empty() {
-            true => out::line(&format!("{name}: nothing would move"))?,
-            false => out::line(&lines.join("\n"))?,
+        if lines.is_empty() {
+            out::line(&format!("{name}: nothing would move"))?;
+        } else {
+            out::line(&lines.join("\n"))?;
         }
         out::note("nothing was changed");
         return Ok(Exit::Done);
@@ -145,7 +146,8 @@ fn summary(name: &str, change: NodeChange, answer: &ChangeNodeResponse) -> Strin
     let (go, stay): (Vec<&NodeChangeStep>, Vec<&NodeChangeStep>) =
         answer.steps.iter().partition(|step| !step.to.is_empty());
     let bytes = units::show_bytes(go.iter().map(|step| step.bytes).sum());
-    let (go, stay) = (go.len(), stay.len());
+    let go = go.len();
+    let stay = stay.len();
     match change {
         NodeChange::Drain if stay > 0 => {
             format!(

@@ -19,7 +19,8 @@ pub async fn until_complete(
     steps: &[NodeChangeStep],
 ) -> anyhow::Result<()> {
     let partitions: BTreeSet<(String, u32)> = steps.iter().map(|step| (step.topic.clone(), step.partition)).collect();
-    let (mut begun, mut undone) = (false, None);
+    let mut begun = false;
+    let mut undone = None;
     let took = wait(args, async || {
         if change == NodeChange::Remove {
             let topics = client.admin().list_partitions(None).await.map_err(|error| error.to_string())?;
@@ -72,9 +73,10 @@ fn left(
         _ => ("decommissioning", status.replicas_to_move + 1),
     };
     if status.state != wanted {
-        return match begun {
-            true => Err(format!("node {name} is {} now: its state was changed by another command", status.state)),
-            false => Ok(Some(Remaining { bytes: 0, summary: format!("{name} is still {}", status.state) })),
+        return if *begun {
+            Err(format!("node {name} is {} now: its state was changed by another command", status.state))
+        } else {
+            Ok(Some(Remaining { bytes: 0, summary: format!("{name} is still {}", status.state) }))
         };
     }
     *begun = true;

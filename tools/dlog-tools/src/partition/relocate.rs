@@ -34,7 +34,8 @@ pub struct MoveArgs {
 }
 
 pub async fn relocate(args: MoveArgs) -> anyhow::Result<Exit> {
-    let (topic, partition) = (args.partition.0.as_str(), args.partition.1);
+    let topic = args.partition.0.as_str();
+    let partition = args.partition.1;
     let place = format!("{topic}/{partition}");
     let client = args.client.connect().await?;
     let answer = client.admin().move_partition(topic, partition, &args.replicas, args.dry_run).await;
@@ -46,22 +47,26 @@ pub async fn relocate(args: MoveArgs) -> anyhow::Result<Exit> {
         let loses = was_stopped.is_empty() && !stopping.is_empty();
         loses.then(|| format!("on these nodes, the loss of rack {} would stop {place}", stopping.join(" or ")))
     });
-    let (from, to) = (set(&answer.from), set(&answer.to));
-    let (before, after) = (answer.from.join(", "), answer.to.join(", "));
+    let from = set(&answer.from);
+    let to = set(&answer.to);
+    let before = answer.from.join(", ");
+    let after = answer.to.join(", ");
     if args.dry_run {
-        out::line(&match from == to {
-            true => format!("{place}: its replicas are on {after} already"),
-            false => format!(
+        out::line(&if from == to {
+            format!("{place}: its replicas are on {after} already")
+        } else {
+            format!(
                 "{place}: its replicas would go from {before} to {after}; each new replica copies {}",
                 units::show_bytes(answer.bytes)
-            ),
+            )
         })?;
         out::note("nothing was changed");
         return Ok(Exit::Done);
     }
-    out::note(match from == to {
-        true => format!("the replicas of {place} are on {after} already, and stay there"),
-        false => format!("the replicas of {place} go from {before} to {after}"),
+    out::note(if from == to {
+        format!("the replicas of {place} are on {after} already, and stay there")
+    } else {
+        format!("the replicas of {place} go from {before} to {after}")
     });
     if args.wait {
         let took = wait(&args.client, async || {
@@ -93,9 +98,10 @@ fn left(topics: &[TopicDescription], partition: u32, to: &BTreeSet<String>) -> O
         "{} of {} are copied{}",
         units::show_bytes(moving.bytes_done),
         units::show_bytes(moving.bytes_total),
-        match moving.waits_for.is_empty() {
-            true => String::new(),
-            false => format!(", waiting for {}", moving.waits_for.join(", ")),
+        if moving.waits_for.is_empty() {
+            String::new()
+        } else {
+            format!(", waiting for {}", moving.waits_for.join(", "))
         }
     );
     Some(Remaining { bytes: moving.bytes_total.saturating_sub(moving.bytes_done), summary })

@@ -44,17 +44,20 @@ pub(super) fn place(text: &str) -> Result<(TopicName, u32), String> {
 }
 
 pub async fn transfer(args: TransferArgs) -> anyhow::Result<Exit> {
-    let (topic, partition) = (args.partition.0.as_str(), args.partition.1);
-    let (place, to) = (format!("{topic}/{partition}"), args.to.as_str());
+    let topic = args.partition.0.as_str();
+    let partition = args.partition.1;
+    let place = format!("{topic}/{partition}");
+    let to = args.to.as_str();
     let client = args.client.connect().await?;
     let answer = client.admin().transfer_leadership(topic, partition, to, args.dry_run).await;
     let answer = similar::explain(&client.admin(), topic, answer).await;
     let answer = answer.with_context(|| format!("can't transfer leadership of {place} to {to}"))?;
     let from = answer.from;
     if args.dry_run {
-        out::line(&match from == to {
-            true => format!("{place}: {to} leads already, and would stay the preferred leader"),
-            false => format!("{place}: leadership would go from {from} to {to}, the preferred leader from then on"),
+        out::line(&if from == to {
+            format!("{place}: {to} leads already, and would stay the preferred leader")
+        } else {
+            format!("{place}: leadership would go from {from} to {to}, the preferred leader from then on")
         })?;
         out::note("nothing was changed");
         return Ok(Exit::Done);

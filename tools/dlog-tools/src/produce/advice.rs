@@ -115,9 +115,12 @@ fn as_argument(lines: &Ranges) -> String {
 /// Quotes a command for the shell.
 pub fn shell_line(args: &[String]) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_./:=,@%+".contains(c);
-    let quoted = |arg: &String| match !arg.is_empty() && arg.chars().all(plain) {
-        true => arg.clone(),
-        false => format!("'{}'", arg.replace('\'', r"'\''")),
+    let quoted = |arg: &String| {
+        if !arg.is_empty() && arg.chars().all(plain) {
+            arg.clone()
+        } else {
+            format!("'{}'", arg.replace('\'', r"'\''"))
+        }
     };
     args.iter().map(quoted).collect::<Vec<_>>().join(" ")
 }

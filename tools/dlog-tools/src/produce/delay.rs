@@ -39,8 +39,8 @@ async fn warn_of_queues(admin: &Admin, topic: &str, delay: Duration) -> Result<(
         let mut own = admin.queue_definition(&group.group).await?.settings;
         own.retain(|name, _| settings::SCHEDULING.contains(&name.as_str()));
         let Ok(Settings { delay_max, is_ordered, .. }) = Settings::parse(&own) else { continue };
-        let (name, alter) =
-            (escape(&group.group), command("dlog queue alter", &[&group.group], "--delay-max DURATION"));
+        let name = escape(&group.group);
+        let alter = command("dlog queue alter", &[&group.group], "--delay-max DURATION");
         if is_ordered {
             out::note(format!("warning: queue {name} is ordered, and ignores the delay"));
         } else if delay_max.is_zero() {

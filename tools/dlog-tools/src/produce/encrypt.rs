@@ -30,9 +30,12 @@ impl EncryptArgs {
         let Some((first, more)) = self.encrypt_to.split_at_checked(1) else { return Ok(None) };
         let mut readers = public_keys("--encrypt-to", first)?;
         for value in more.chunks(1) {
-            let keys = public_keys("--encrypt-to", value).map_err(|error| match Path::new(&value[0]).exists() {
-                true => ExitError::usage(format!("{error}; if it is an input file, name it before --encrypt-to")),
-                false => error,
+            let keys = public_keys("--encrypt-to", value).map_err(|error| {
+                if Path::new(&value[0]).exists() {
+                    ExitError::usage(format!("{error}; if it is an input file, name it before --encrypt-to"))
+                } else {
+                    error
+                }
             });
             readers.extend(keys?);
         }

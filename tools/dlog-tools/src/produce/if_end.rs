@@ -32,7 +32,8 @@ pub async fn produce(
         Ok(ready) => ready,
         Err(error) => return args.nothing_sent(Some(error)),
     };
-    let (records, began) = (lines.iter().map(|(_, line)| line.record.clone()).collect(), Instant::now());
+    let records = lines.iter().map(|(_, line)| line.record.clone()).collect();
+    let began = Instant::now();
     let mut ended = RunResult::default();
     match client.admin().append_if(args.topic.as_str(), partition, Offset(expected), records).await {
         Ok(Ok(first)) => {
@@ -57,7 +58,9 @@ pub async fn produce(
 async fn read(plan: Plan, input: impl Read + Send + 'static) -> anyhow::Result<Records> {
     let (chunks, mut parsed) = mpsc::channel(1);
     std::thread::spawn(move || plan.read(input, chunks, oneshot::channel().0));
-    let (mut lines, mut bytes, max) = (Records::new(), 0, BATCH_BYTES_MAX as u64);
+    let mut lines = Records::new();
+    let mut bytes = 0;
+    let max = BATCH_BYTES_MAX as u64;
     while let Some(chunk) = parsed.recv().await {
         let chunk = chunk.map_err(|bad| bad.error)?;
         // An empty record takes seven bytes of a batch.

@@ -133,7 +133,8 @@ impl<R: Read> Lines<R> {
     /// # Errors
     /// It can't be read, or isn't text.
     pub fn last_line(mut self) -> Result<u64, InputError> {
-        let (mut newlines, mut open) = (self.skipped, false);
+        let mut newlines = self.skipped;
+        let mut open = false;
         loop {
             newlines += self.buffer.iter().filter(|byte| **byte == b'\n').count() as u64;
             open = self.buffer.last().map_or(open, |last| *last != b'\n');

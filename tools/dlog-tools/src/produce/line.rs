@@ -92,10 +92,8 @@ impl LineFormat {
     /// # Errors
     /// What is wrong with the line; the caller adds its number.
     pub fn parse(&self, line: Bytes) -> Result<Line, String> {
-        let (mut line, used) = match self.is_record {
-            true => self.parse_record(&line)?,
-            false => (self.parse_value(line)?, UsedSchemas::default()),
-        };
+        let (mut line, used) =
+            if self.is_record { self.parse_record(&line)? } else { (self.parse_value(line)?, UsedSchemas::default()) };
         if let Some(schedule) = self.schedule {
             if is_sealed(&line.record) {
                 return Err("the record is encrypted already, and readers would refuse it with a delay".into());
@@ -133,9 +131,10 @@ impl LineFormat {
                 return Err(malformed::ARRAY.into());
             }
             if let Some(pointer) = key_at {
-                key = match self.encoding.as_ref().is_some_and(|encoding| encoding.has_json_keys()) {
-                    true => found[0].filter(|json| *json != "null").map(|json| value.slice_ref(json.as_bytes())),
-                    false => json_key(&value, found[0], pointer)?,
+                key = if self.encoding.as_ref().is_some_and(|encoding| encoding.has_json_keys()) {
+                    found[0].filter(|json| *json != "null").map(|json| value.slice_ref(json.as_bytes()))
+                } else {
+                    json_key(&value, found[0], pointer)?
                 };
             }
             if let Some(stamp) = &self.stamp {

@@ -133,9 +133,10 @@ impl<'de> Visitor<'de> for Node<'_, '_, 'de> {
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<(), A::Error> {
         for index in 0usize.. {
             let below = self.through(|token| array_index(token) == Some(index));
-            let more = match below.is_empty() {
-                true => items.next_element::<IgnoredAny>()?.is_some(),
-                false => items.next_element_seed(Node { wanted: &below, found: &mut *self.found })?.is_some(),
+            let more = if below.is_empty() {
+                items.next_element::<IgnoredAny>()?.is_some()
+            } else {
+                items.next_element_seed(Node { wanted: &below, found: &mut *self.found })?.is_some()
             };
             if !more {
                 break;

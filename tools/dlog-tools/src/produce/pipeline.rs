@@ -184,7 +184,8 @@ impl Pipeline {
         // Not a task: a read of standard input may never return.
         std::thread::spawn(move || plan.read(input, chunks, last_line_to));
         let (events_to, events) = mpsc::unbounded_channel();
-        let (stop, give_up) = (CancellationToken::new(), CancellationToken::new());
+        let stop = CancellationToken::new();
+        let give_up = CancellationToken::new();
         let task = SendTask { to, parsed, events: events_to, stop: stop.clone(), give_up: give_up.clone() };
         (Pipeline { events, stop, give_up, last_line, asked }, task)
     }

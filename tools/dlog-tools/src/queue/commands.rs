@@ -46,7 +46,8 @@ impl Commands {
     pub fn new() -> io::Result<Commands> {
         // Orphans come here as they do to a container's first process. Where that is refused, init has them.
         let _ = process::set_child_subreaper(Some(process::getpid()));
-        let (mut ended, commands) = (signal(SignalKind::child())?, Commands(Arc::default()));
+        let mut ended = signal(SignalKind::child())?;
+        let commands = Commands(Arc::default());
         let waiting = Arc::clone(&commands.0);
         tokio::spawn(async move {
             while ended.recv().await.is_some() {
@@ -78,7 +79,8 @@ impl Commands {
             // A terminal sends Ctrl-C to a whole process group, and the command shall finish its job.
             .process_group(0);
         let mut waiting = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let (group, (exit, exited)) = (Pid::from_child(&command.spawn()?), oneshot::channel());
+        let group = Pid::from_child(&command.spawn()?);
+        let (exit, exited) = oneshot::channel();
         waiting.insert(group, exit);
         Ok(Running { group, exited })
     }
@@ -101,9 +103,13 @@ fn variables(record: &Record) -> BTreeMap<String, OsString> {
         let name = header.key.to_ascii_uppercase().replace(|it: char| !it.is_ascii_alphanumeric(), "_");
         (format!("{PREFIX}HEADER_{name}"), header.value.as_deref().unwrap_or_default())
     });
-    let (mut variables, mut room, mut omitted) = (BTreeMap::new(), VARIABLE_BYTES_MAX, 0);
+    let mut variables = BTreeMap::new();
+    let mut room = VARIABLE_BYTES_MAX;
+    let mut omitted = 0;
     for (name, value) in key.into_iter().chain(headers) {
-        if let Some(left) = room.checked_sub(name.len() + value.len()).filter(|_| !value.contains(&0)) {
+        if let Some(left) = room.checked_sub(name.len() + value.len())
+            && !value.contains(&0)
+        {
             room = left;
             variables.insert(name, OsStr::from_bytes(value).to_owned());
         } else {

@@ -72,7 +72,8 @@ pub async fn list(args: JobsArgs) -> anyhow::Result<Exit> {
     if args.reason.is_some() && args.state != State::Dead {
         return Err(ExitError::usage("only dead jobs have reasons: give --state dead, or remove --reason"));
     }
-    let (client, queue) = (args.client.connect().await?, args.queue.as_str());
+    let client = args.client.connect().await?;
+    let queue = args.queue.as_str();
     let cannot = || format!("can't list the jobs of queue {}", escape(queue));
     let state = match args.state {
         State::Dead => JobState::Dead,
@@ -85,7 +86,9 @@ pub async fn list(args: JobsArgs) -> anyhow::Result<Exit> {
     if args.state == State::Delayed {
         left_out = known.add_unexamined(&client, None).await.with_context(cannot)?;
     }
-    let (hidden, mut jobs, mut rows) = (known.hidden, Jobs::open(&client, known).await, Vec::new());
+    let hidden = known.hidden;
+    let mut jobs = Jobs::open(&client, known).await;
+    let mut rows = Vec::new();
     while let Some(page) = Some(jobs.page(JOBS_AT_ONCE, None).await.with_context(cannot)?).filter(|it| !it.is_empty()) {
         if args.output.is_json() {
             page.iter().try_for_each(|job| out::json(&ListedJobJson::new(job)))?;
@@ -121,7 +124,8 @@ fn add_row(rows: &mut Vec<Job>, job: Job) {
 }
 
 fn cells(Job { place, reason, died_ms, .. }: &Job) -> Vec<String> {
-    let (first, last) = (place.first, place.end - 1);
+    let first = place.first;
+    let last = place.end - 1;
     let offsets = if first == last { first.to_string() } else { format!("{first}-{last}") };
     let others = [
         place.deliveries.map(|count| count.to_string()),
@@ -164,12 +168,16 @@ fn words(goal: Goal) -> [&'static str; 3] {
 }
 
 async fn change(args: &DeadArgs, goal: Goal, overwrites: bool, asks: bool) -> anyhow::Result<Exit> {
-    let (queue, shown, is_stopped) = (args.queue.as_str(), escape(&args.queue), AtomicBool::new(false));
+    let queue = args.queue.as_str();
+    let shown = escape(&args.queue);
+    let is_stopped = AtomicBool::new(false);
     let [verb, _, state] = words(goal);
     let cannot = || format!("can't {verb} the {state} jobs of queue {shown}");
     let client = &args.client.connect().await?;
-    let (jobs, stopped) = (Some(&args.jobs[..]).filter(|jobs| !jobs.is_empty()), || is_stopped.load(Ordering::Relaxed));
-    let (is_dry_run, reason) = (args.dry_run, args.reason.as_deref());
+    let jobs = Some(&args.jobs[..]).filter(|jobs| !jobs.is_empty());
+    let stopped = || is_stopped.load(Ordering::Relaxed);
+    let is_dry_run = args.dry_run;
+    let reason = args.reason.as_deref();
     let change = Change { client, queue, jobs, reason, plan: None, goal, is_dry_run, overwrites, is_stopped: &stopped };
     let mut plan = None;
     if asks {
@@ -180,7 +188,8 @@ async fn change(args: &DeadArgs, goal: Goal, overwrites: bool, asks: bool) -> an
         }
     }
     let change = Change { plan: plan.as_ref(), ..change };
-    let (mut interrupts, mut report) = (runtime::Interrupts::listen()?, Report::default());
+    let mut interrupts = runtime::Interrupts::listen()?;
+    let mut report = Report::default();
     // The first signal lets the letters that are on their way be settled.
     let second_signal = async {
         interrupts.next().await;

@@ -34,7 +34,8 @@ impl Descendants {
         for (id, (parent, group)) in ids.filter_map(|id| Some((id, family_of(id)?))) {
             children.entry(parent).or_default().push((id, group));
         }
-        let (mut found, mut parents) = (BTreeSet::new(), vec![getpid().as_raw_pid()]);
+        let mut found = BTreeSet::new();
+        let mut parents = vec![getpid().as_raw_pid()];
         while let Some(parent) = parents.pop() {
             for (id, group) in children.remove(&parent).unwrap_or_default() {
                 if found.contains(&parent)

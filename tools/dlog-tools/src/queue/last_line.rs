@@ -25,7 +25,8 @@ struct Lines {
 impl LastLine {
     /// Also returns the command's end of the pipe.
     pub fn listen() -> io::Result<(LastLine, PipeWriter)> {
-        let ((mut reader, writer), (open, ended)) = (io::pipe()?, oneshot::channel());
+        let (mut reader, writer) = io::pipe()?;
+        let (open, ended) = oneshot::channel();
         let lines = Arc::new(Mutex::new(Lines::default()));
         let shared = Arc::clone(&lines);
         std::thread::Builder::new().spawn(move || {

@@ -132,7 +132,8 @@ pub async fn work(args: WorkArgs) -> anyhow::Result<Exit> {
 
 impl Crew {
     async fn keep_working(&mut self, args: &WorkArgs, taker: &Taker, worker: &mut Worker) -> anyhow::Result<()> {
-        let (admin, commands) = (taker.client.admin(), Commands::new().context("can't listen for signals")?);
+        let admin = taker.client.admin();
+        let commands = Commands::new().context("can't listen for signals")?;
         let cannot = || format!("can't take jobs of queue {}", escape(&args.taker.queue));
         loop {
             tokio::select! {
@@ -165,7 +166,9 @@ impl Crew {
         };
         match started {
             Ok((running, last_line)) => {
-                let (timeout, follows, ending) = (args.job_timeout, args.follow, self.ending.subscribe());
+                let timeout = args.job_timeout;
+                let follows = args.follow;
+                let ending = self.ending.subscribe();
                 self.running
                     .spawn(Task { queue: queue.clone(), timeout, follows, ending }.finish(job, running, last_line));
                 Ok(())
@@ -227,13 +230,16 @@ impl Task {
         // The last words of a command that was stopped don't say why it failed.
         let reason = if stop.is_some() { how.clone() } else { line.unwrap_or_else(|| how.clone()) };
         // A command may exit with 0 at SIGTERM, although its job is half done.
-        let (verdict, fate) = match status.and_then(|status| status.code()).filter(|_| stop.is_none()) {
+        let code = if stop.is_none() { status.and_then(|status| status.code()) } else { None };
+        let (verdict, fate) = match code {
             Some(0) => (Verdict::Accept, None),
             Some(REJECTS) => (Verdict::Reject(reason), Some("is dead")),
             _ if stop == Some(Stop::Interrupt) || is_reader_gone() => (Verdict::GiveBack, Some("was given back")),
             _ => (Verdict::Fail(reason), Some(if job.is_last { "is dead" } else { "will come again" })),
         };
-        let (name, delivery, is_last) = (name_of(&job), job.delivery, job.is_last);
+        let name = name_of(&job);
+        let delivery = job.delivery;
+        let is_last = job.is_last;
         let settled = self.settle(job, &verdict, stop).await;
         match (&settled, fate) {
             (Ok(Settled::Ok), None) => {}
@@ -247,7 +253,8 @@ impl Task {
     /// A lock outlasts an outage of the cluster, so the verdict is repeated: with `--follow` until an interrupt, and
     /// otherwise for the time of a lock.
     async fn settle(&mut self, job: Job, verdict: &Verdict, stop: Option<Stop>) -> Result<Settled, Error> {
-        let (receipt, until) = (job.receipt.clone(), Instant::now() + job.lock);
+        let receipt = job.receipt.clone();
+        let until = Instant::now() + job.lock;
         let mut settled = job.settle(verdict.clone()).await;
         while settled.as_ref().is_err_and(|error| error.is_retryable() || error.outcome() == Outcome::Unknown)
             && (self.follows || Instant::now() < until)

@@ -95,7 +95,8 @@ pub fn run(AddArgs { subject, file, kind, references, dry_run, common }: AddArgs
             (true, false) => "added",
             (false, _) => "unchanged",
         };
-        let (name, id) = (Name::Subject(subject.clone(), version), id.map(|id| format!(" {id}")).unwrap_or_default());
+        let name = Name::Subject(subject.clone(), version);
+        let id = id.map(|id| format!(" {id}")).unwrap_or_default();
         out::line(&format!("{verb} {name}: {} schema{id}", kind.name())).map(|()| Exit::Done)
     })
 }
@@ -129,7 +130,8 @@ impl Adding<'_> {
             if let Some(known) = given.iter().find(|reference| reference.name == name) {
                 references.extend((!importers.is_empty()).then(|| known.clone()));
             } else if let Some(text) = self.session.proto_path().and_then(|folder| schemas::import(folder, &name)) {
-                let (import, importers) = (Schema { text, ..schema.clone() }, [importers, &[subject]].concat());
+                let import = Schema { text, ..schema.clone() };
+                let importers = [importers, &[subject]].concat();
                 let added = Box::pin(self.add(&name, import, given, &importers)).await;
                 let added = added.with_context(|| format!("its import {}", escape(&name)))?;
                 if self.is_dry_run && added.is_new {
@@ -161,11 +163,12 @@ impl Adding<'_> {
         })?;
         warnings.iter().for_each(|warning| out::note(format!("warning: {}", escape(warning))));
         // Another schema may take this id first.
-        Ok(Added { id: version.id.filter(|_| !(is_new && self.is_dry_run)), version: version.version, is_new })
+        Ok(Added { id: if is_new && self.is_dry_run { None } else { version.id }, version: version.version, is_new })
     }
 
     async fn register_at_url(&self, subject: &str, new: &Registered) -> anyhow::Result<Added> {
-        let (path, mut body) = (format!("subjects/{}", escaped(subject)), json!({}));
+        let path = format!("subjects/{}", escaped(subject));
+        let mut body = json!({});
         new.write_members(&mut body);
         // Whatever makes this fail, the next request says it better.
         let look_up =

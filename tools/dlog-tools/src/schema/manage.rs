@@ -175,12 +175,13 @@ pub fn adopt(AdoptArgs { next_id, common }: AdoptArgs) -> anyhow::Result<Exit> {
             ));
         }
         let topic = registry.topic().name();
-        match common.output.is_json() {
-            true => out::json(&json!({
+        if common.output.is_json() {
+            out::json(&json!({
                 "topic": topic, "adopted": is_new, "subjects": subjects, "next_id": next_id, "mode": mode, "unsupported": frozen,
                 "conflicts": conflicts,
-            }))?,
-            false => out::line(&format!("topic {topic} is dlog's registry; subjects: {subjects}, next id: {next_id}"))?,
+            }))?;
+        } else {
+            out::line(&format!("topic {topic} is dlog's registry; subjects: {subjects}, next id: {next_id}"))?;
         }
         Ok(Exit::Done)
     })

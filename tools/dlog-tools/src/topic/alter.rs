@@ -69,7 +69,11 @@ pub async fn alter(args: AlterArgs) -> anyhow::Result<Exit> {
         }
     });
     let exit = exit.await?;
-    if let Some(count) = args.replicas.filter(|_| args.wait && !args.dry_run && !resized.is_empty()) {
+    if let Some(count) = args.replicas
+        && args.wait
+        && !args.dry_run
+        && !resized.is_empty()
+    {
         replicas::wait_for(&client, &args.client, &resized, count).await?;
     }
     Ok(exit)
@@ -102,7 +106,9 @@ async fn alter_one(
     args: &AlterArgs,
 ) -> anyhow::Result<()> {
     let cannot = || format!("can't alter topic {name}");
-    let (admin, dry_run, has_settings) = (client.admin(), args.dry_run, !config.is_empty());
+    let admin = client.admin();
+    let dry_run = args.dry_run;
+    let has_settings = !config.is_empty();
     let before = admin.describe_topic(name).await;
     let before = similar::explain(&admin, name, before).await.with_context(cannot)?;
     let admin = admin.only_topic(dlog_core::TopicId(before.id));

@@ -35,7 +35,8 @@ pub struct CompactArgs {
 pub fn compact(args: CompactArgs) -> anyhow::Result<Exit> {
     let look = format!("`{}`", text::command("dlog topic describe", &[args.name.as_str()], ""));
     runtime::run_change(&look, async {
-        let (admin, name) = (args.client.connect().await?.admin(), args.name.as_str());
+        let admin = args.client.connect().await?.admin();
+        let name = args.name.as_str();
         let cannot = || format!("can't compact topic {name}");
         let asked = admin.compact(name, &args.partition, args.dry_run).await;
         let asked = similar::explain(&admin, name, asked).await.with_context(cannot)?;
@@ -60,9 +61,10 @@ pub fn compact(args: CompactArgs) -> anyhow::Result<Exit> {
                 format!("compacted topic {name} in {}; disk space is released within 20s", units::show_duration(took))
             }
         };
-        match args.output.is_json() {
-            true => out::json(&compaction::json(&passes.states))?,
-            false => out::print(&compaction::text(&passes.states))?,
+        if args.output.is_json() {
+            out::json(&compaction::json(&passes.states))?;
+        } else {
+            out::print(&compaction::text(&passes.states))?;
         }
         out::note(note);
         Ok(Exit::Done)
@@ -87,7 +89,8 @@ impl Passes {
             self.pending.extend(admin.compact(name, &lost, false).await?);
         }
         let Some(mut remaining) = self.remaining() else { return Ok(None) };
-        let (partitions, mut open) = (Vec::from_iter(self.pending.keys().copied()), HeldBack::default());
+        let partitions = Vec::from_iter(self.pending.keys().copied());
+        let mut open = HeldBack::default();
         for marks in admin.offsets(name, &partitions, OffsetsQuery::default()).await? {
             open.note(&marks, self.pending.get(&marks.partition).map(|asked| asked.high_watermark));
         }
@@ -104,10 +107,14 @@ impl Passes {
         for now in partitions.into_iter().filter(|now| now.leader.is_some()) {
             let Some(asked) = self.pending.get(&now.partition) else { continue };
             // If the policy has changed, the repeated request fails and says so.
-            let Some(state) = now.compaction.filter(|_| now.term == asked.term) else {
+            let Some(state) = now.compaction else {
                 lost.push(now.partition);
                 continue;
             };
+            if now.term != asked.term {
+                lost.push(now.partition);
+                continue;
+            }
             // Under load, the next pass may begin before the next look.
             if !state.running || state.to > asked.high_watermark {
                 self.pending.remove(&now.partition);

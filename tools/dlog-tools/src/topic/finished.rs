@@ -24,7 +24,8 @@ impl Readers {
             sees_all(client).await?,
             "this login may not see all groups; --finished needs the role viewer or admin"
         );
-        let (admin, mut readers) = (client.admin(), BTreeMap::new());
+        let admin = client.admin();
+        let mut readers = BTreeMap::new();
         let queues = Queues::find(client).await.all()?;
         for queue in &queues {
             let name = format!("queue {}", escape(&queue.queue));

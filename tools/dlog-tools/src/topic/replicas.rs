@@ -68,7 +68,8 @@ fn left(partitions: &[PartitionDescription], replicas: usize) -> Option<Remainin
         begun + replicas.saturating_sub(one.replicas.len()) as u64 * one.bytes
     };
     let bytes: u64 = open.iter().map(to_copy).sum();
-    let (done, all) = (partitions.len() - open.len(), partitions.len());
+    let done = partitions.len() - open.len();
+    let all = partitions.len();
     let mut summary = format!("{done} of {all} partitions are done, {} to copy", units::show_bytes(bytes));
     let moves = open.iter().filter_map(|one| one.moving.as_ref());
     let awaited = BTreeSet::from_iter(moves.flat_map(|moving| &moving.waits_for).map(String::as_str));

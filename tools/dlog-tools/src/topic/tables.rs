@@ -27,9 +27,13 @@ pub fn warn_of_retention(name: &str, asked: &Config, all: &Config) {
 
 /// Reads a topic that these settings make a table, and says how many keys it would hide.
 pub async fn warn_of_conversion(client: &Client, topic: &TopicDescription, asked: &Config) {
-    let (name, partitions) = (&topic.name, topic.partitions.len() as u32);
+    let name = &topic.name;
+    let partitions = topic.partitions.len() as u32;
     let is_converted = partitions > 1 && partitioner(&topic.config).is_none();
-    let Some(partitioner) = partitioner(asked).filter(|_| is_converted) else { return };
+    let Some(partitioner) = partitioner(asked) else { return };
+    if !is_converted {
+        return;
+    }
     let setting = format!("{PARTITIONER}={}", partitioner.name());
     match misplaced(client, name, |key| partitioner.partition(key, partitions)).await {
         Ok(0) => {}
@@ -44,7 +48,8 @@ pub async fn warn_of_conversion(client: &Client, topic: &TopicDescription, asked
 /// The number of keys that have a value in a partition other than theirs.
 async fn misplaced(client: &Client, name: &str, place: impl Fn(&[u8]) -> u32) -> Result<usize, Error> {
     let mut consumer = client.consumer(ConsumerOptions::new(name)).await?;
-    let (hasher, mut hidden) = (RandomState::new(), HashSet::new());
+    let hasher = RandomState::new();
+    let mut hidden = HashSet::new();
     while let Some(found) = consumer.next().await.transpose()? {
         let Some(key) = found.record.key.filter(|key| place(key) != found.partition) else { continue };
         let hash = hasher.hash_one((found.partition, key));

@@ -128,7 +128,8 @@ async fn cuts(client: &Client, args: &TrimArgs) -> anyhow::Result<Vec<Cut>> {
     let admin = client.admin();
     let mut marks = admin.offsets(args.name.as_str(), &args.partition, query).await?;
     // The markers of a commit that was just acknowledged may still be on their way.
-    let (mut open, until) = (HeldBack::default(), if let From::Offset(offset) = to { Some(offset) } else { None });
+    let mut open = HeldBack::default();
+    let until = if let From::Offset(offset) = to { Some(offset) } else { None };
     marks.iter().for_each(|marks| open.note(marks, until));
     if !open.is_empty() {
         open.wait(&admin, args.name.as_str(), HeldBack::WAIT).await?;
@@ -138,7 +139,8 @@ async fn cuts(client: &Client, args: &TrimArgs) -> anyhow::Result<Vec<Cut>> {
         out::note(format!("warning: {}", open.warning(args.name.as_str())));
     }
     let readers = if args.finished { Some(Readers::find(client, args.name.as_str()).await?) } else { None };
-    let (mut cuts, mut slowest) = (Vec::new(), BTreeSet::new());
+    let mut cuts = Vec::new();
+    let mut slowest = BTreeSet::new();
     for marks in &marks {
         let needed = readers.as_ref().map(|readers| readers.first_needed(marks.partition));
         let needed = needed.filter(|(offset, _)| marks.log_start.max(*offset) < marks.high_watermark);
@@ -165,15 +167,18 @@ async fn cuts(client: &Client, args: &TrimArgs) -> anyhow::Result<Vec<Cut>> {
 }
 
 fn cut(name: &str, marks: &PartitionOffsets, to: From) -> Result<Cut, ErrorDetail> {
-    let (partition, log_start, end) = (marks.partition, marks.log_start, marks.high_watermark);
+    let partition = marks.partition;
+    let log_start = marks.log_start;
+    let end = marks.high_watermark;
     let to = match to {
         From::Offset(offset) if offset > end => {
-            let text = match end < marks.uncommitted_end {
-                true => format!(
+            let text = if end < marks.uncommitted_end {
+                format!(
                     "an open transaction begins at offset {end} of {name}/{partition}, so the partition can't begin \
                      at {offset} yet; see `dlog transaction list`"
-                ),
-                false => format!("{name}/{partition} ends at {end}, so it can't begin at {offset}"),
+                )
+            } else {
+                format!("{name}/{partition} ends at {end}, so it can't begin at {offset}")
             };
             return Err(ErrorDetail::rejected(ErrorCode::OffsetOutOfRange, Stage::Client, text));
         }

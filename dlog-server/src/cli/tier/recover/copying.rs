@@ -32,13 +32,16 @@ struct Copier<'a> {
 
 pub async fn copy(log: &StoredLog, file: BatchWriter, meter: &Meter) -> anyhow::Result<Copied> {
     let Range { start, end } = log.offsets();
-    let (mut copier, mut missing) = (Copier { log, file, meter, next: start, end }, Vec::<Range<Offset>>::new());
+    let mut copier = Copier { log, file, meter, next: start, end };
+    let mut missing = Vec::<Range<Offset>>::new();
     while copier.next < end {
         let next = copier.next;
         let filling = log.fillings.iter().rfind(|it| it.gap.contains(&next));
         let objects = filling.map_or_else(|| Vec::from_iter(log.objects()), |it| it.objects.iter().collect());
         // The rest of a gap never had records, as far as the store knows.
-        if let Some(filling) = filling.filter(|_| objects.iter().all(|object| object.offsets().end <= next)) {
+        if let Some(filling) = filling
+            && objects.iter().all(|object| object.offsets().end <= next)
+        {
             copier.next = filling.gap.end;
             continue;
         }
@@ -58,7 +61,8 @@ impl Copier<'_> {
     /// Copies from the first object that has the next offset intact. If none has, it skips to where
     /// one might, and returns the offsets between.
     async fn step(&mut self, objects: &[&Object]) -> anyhow::Result<Option<Range<Offset>>> {
-        let (log, from) = (self.log, self.next);
+        let log = self.log;
+        let from = self.next;
         let later = objects.iter().map(|object| object.offsets().start).filter(|start| *start > from);
         let mut resume = later.fold(self.end, Ord::min);
         for object in Vec::from_iter(objects.iter().filter(|object| object.offsets().contains(&from))) {

@@ -30,7 +30,8 @@ pub async fn fill_gaps(
     kept: &[Object],
     mut abandoned: Vec<Object>,
 ) -> anyhow::Result<(Vec<Filling>, Option<Range<Offset>>)> {
-    let (mut fillings, mut left_out) = (Vec::new(), Vec::new());
+    let mut fillings = Vec::new();
+    let mut left_out = Vec::new();
     let mut free = if abandoned.is_empty() { Vec::new() } else { gaps(log, kept).await? };
     while !abandoned.is_empty() {
         let earlier = split_off_abandoned(log, &mut abandoned, &[]).await?.objects;
@@ -131,7 +132,8 @@ async fn foreign_tips(
     tips: &BTreeSet<Point>,
     own: Point,
 ) -> anyhow::Result<BTreeSet<Point>> {
-    let (mut foreign, mut unknown) = (BTreeSet::new(), Vec::new());
+    let mut foreign = BTreeSet::new();
+    let mut unknown = Vec::new();
     for tip in tips.iter().copied().filter(|tip| *tip != own) {
         match is_on_the_way(log, objects, tip.min(own), tip.max(own)).await? {
             Some(false) => drop(foreign.insert(tip)),
@@ -148,7 +150,8 @@ async fn foreign_tips(
 
 /// The objects that lead to these points without a gap, from new to old.
 fn ancestors(objects: &[Object], tips: impl IntoIterator<Item = Point>) -> Vec<Object> {
-    let (mut points, mut found) = (BTreeSet::from_iter(tips), Vec::new());
+    let mut points = BTreeSet::from_iter(tips);
+    let mut found = Vec::new();
     for object in objects.iter().rev() {
         if points.contains(&object.name.last) {
             points.insert(object.name.before);

@@ -56,11 +56,13 @@ impl History {
             return own > others;
         }
         // A forced recovery goes on after a gap.
-        let (own, others) = (self.tip().next_offset, other.tip().next_offset);
+        let own = self.tip().next_offset;
+        let others = other.tip().next_offset;
         if own.0.abs_diff(others.0) >= GAP_MIN / 2 {
             return own > others;
         }
-        let (first_own, last_other) = (self.uploads_beside(other).min(), other.uploads_beside(self).max());
+        let first_own = self.uploads_beside(other).min();
+        let last_other = other.uploads_beside(self).max();
         first_own.zip(last_other).is_some_and(|(own, others)| own.0 - others.0 > UPLOAD_PRECISION_MS)
     }
 
@@ -83,7 +85,8 @@ impl History {
 /// A line for the operator who must choose.
 impl fmt::Display for History {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (id, end) = (HistoryId::of(self.tip()), self.tip().next_offset);
+        let id = HistoryId::of(self.tip());
+        let end = self.tip().next_offset;
         let newest = units::show_time(self.0[0].name.greatest_time.0);
         write!(f, "--history {id}: ends at offset {end}; the greatest timestamp of its last object is {newest}")
     }

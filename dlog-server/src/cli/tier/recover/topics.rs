@@ -39,7 +39,8 @@ impl Survey {
         // A topic that is created again gets a greater id.
         let rank = |origin: &Origin| (wanted.contains(&origin.topic), origin.topic);
         logs.sort_by_key(|(origin, log)| (Reverse(origin.as_ref().map(|(_, origin)| rank(origin))), log.id));
-        let (mut survey, mut replaced) = (Survey::default(), BTreeSet::new());
+        let mut survey = Survey::default();
+        let mut replaced = BTreeSet::new();
         for (origin, log) in logs {
             let Some((name, origin)) = origin else {
                 survey.unknown.push(log.offsets());

@@ -49,7 +49,9 @@ impl Ledger {
 
     /// The parts of these offsets that are finished.
     fn finished(&self, offsets: Range<u64>) -> Vec<Range<u64>> {
-        let (mut parts, mut first, end) = (Vec::new(), offsets.start, offsets.end.min(self.marks.next));
+        let mut parts = Vec::new();
+        let mut first = offsets.start;
+        let end = offsets.end.min(self.marks.next);
         for (run, _) in self.runs.within(first..end) {
             parts.push(first..run.start);
             first = run.end;

@@ -59,7 +59,8 @@ fn accepted(outcome: CommandOutcome) -> Done {
 
 async fn execute_all(context: &Arc<NodeContext>, caller: &Caller, commands: Vec<Prepared>) -> Vec<Done> {
     let mut outcomes = Vec::with_capacity(commands.len());
-    let (mut waiting, mut running) = (commands.into_iter().enumerate(), JoinSet::new());
+    let mut waiting = commands.into_iter().enumerate();
+    let mut running = JoinSet::new();
     // After one timeout, the remaining commands don't each wait for theirs.
     let mut has_timed_out = false;
     loop {
@@ -73,7 +74,8 @@ async fn execute_all(context: &Arc<NodeContext>, caller: &Caller, commands: Vec<
                     outcomes.push((at, Err(ErrorDetail::rejected(ErrorCode::Timeout, Stage::Service, text))));
                 }
                 Ok((id, body)) => {
-                    let (context, caller) = (Arc::clone(context), caller.clone());
+                    let context = Arc::clone(context);
+                    let caller = caller.clone();
                     running.spawn(async move { (at, execute(&context, &caller, id, body).await.and_then(accepted)) });
                 }
             }

@@ -77,7 +77,8 @@ pub async fn change(
 
 /// The node's new state.
 fn target(node: &NodeInfo, change: NodeChange) -> Result<NodeState, ErrorDetail> {
-    let (name, now) = (&node.name, node.state);
+    let name = &node.name;
+    let now = node.state;
     match (change, now) {
         (NodeChange::Unspecified, _) => Err(invalid_argument("the request does not specify a change for the node")),
         (NodeChange::Drain, _) => Ok(NodeState::Draining),

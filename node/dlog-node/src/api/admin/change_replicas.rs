@@ -68,7 +68,8 @@ fn to_command(topic: &TopicInfo, level: u32, request: &ChangeReplicasRequest) ->
         invalid_argument(format!("a setting of the topic doesn't fit: {error}. `{both}` removes it in the same step"))
     })?;
     let SettingChanges { settings, defaults, inherited } = changes;
-    let (name, settings) = (topic.name.to_string(), Some(settings));
+    let name = topic.name.to_string();
+    let settings = Some(settings);
     let alter =
         AlterTopic { name, topic: topic.topic.0, settings, defaults, inherited, replicas, ..AlterTopic::default() };
     Ok(CommandBody::AlterTopic(alter))
@@ -92,7 +93,8 @@ fn plan(altered: &Catalogue, view: &ClusterView, before: &TopicInfo) -> Result<C
         let added = then.intended.iter().filter(|replica| !now.confirmed.contains(replica)).count() as u64;
         if then.intended.len() != now.confirmed.len() {
             let bytes = added * view.best(now.log).map_or(0, |replica| replica.bytes);
-            let (from, to) = (names(&now.confirmed), names(&then.intended));
+            let from = names(&now.confirmed);
+            let to = names(&then.intended);
             partitions.push(ReplicaChange { partition: now.index.0, from, to, bytes });
         }
     }

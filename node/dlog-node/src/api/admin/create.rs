@@ -93,7 +93,8 @@ fn prepare(catalogue: &Catalogue, caller: &Caller, NewTopic { request, assignmen
     let parse =
         |replicas| TopicSettings::requested(&request.config, replicas, catalogue.level()).map_err(refuse_setting);
     // The catalogue adds the defaults itself. Two checks here need to know them beforehand.
-    let (name, replicas) = (request.name.clone(), request.replicas);
+    let name = request.name.clone();
+    let replicas = request.replicas;
     let whole =
         catalogue.with_defaults(&CreateTopic { name, replicas, settings: Some(parse(1)?), ..Default::default() });
     let mut settings = parse(if whole.replicas == 0 { catalogue.replicas_default() } else { whole.replicas })?;
@@ -150,7 +151,8 @@ fn made(outcome: CommandOutcome) -> Result<(TopicId, bool), ErrorDetail> {
 /// The names of each partition's nodes, with the preferred leader first.
 pub(super) fn placements(catalogue: &Catalogue, topic: TopicId) -> Vec<Placement> {
     let placement = |partition: &PartitionInfo| {
-        let (mut replicas, preferred) = (partition.intended.clone(), leadership::preferred(catalogue, partition));
+        let mut replicas = partition.intended.clone();
+        let preferred = leadership::preferred(catalogue, partition);
         // The sort is stable, so the other replicas keep their order.
         replicas.sort_by_key(|replica| *replica != preferred);
         Placement {
@@ -210,7 +212,8 @@ async fn create_unless_there(
     let topic = |name: &TopicName| {
         // A client may ask for a declared topic before the node has created it.
         let partitions = context.config.create_topics.get(name).copied().or(context.config.auto_create_topics);
-        let (name, partitions) = (name.to_string(), partitions.unwrap_or_default());
+        let name = name.to_string();
+        let partitions = partitions.unwrap_or_default();
         let request = CreateTopicRequest { name, partitions, if_not_exists: true, ..Default::default() };
         NewTopic { request, assignment: Vec::new() }
     };

@@ -36,19 +36,23 @@ pub async fn describe(
     if !compacts && !after.expires_more_than(&topic.settings) {
         return Ok(Deletion::default());
     }
-    let ((handle, progress), deadline) = (context.leading_replica(log)?, Instant::now() + SEGMENTS_WITHIN);
+    let (handle, progress) = context.leading_replica(log)?;
+    let deadline = Instant::now() + SEGMENTS_WITHIN;
     let end = handle.ask_for_end()?.answer(deadline).await?;
     handle.in_segments(end, deadline).await?;
     // Only a pass over all keys could tell what compaction removes, and only the store knows its objects.
-    let local = expired_below(context, &handle, &after).filter(|_| !compacts);
-    let (start, to) = (handle.log_start(), local.unwrap_or(end).max(handle.local_start()).min(end));
+    let local = if compacts { None } else { expired_below(context, &handle, &after) };
+    let start = handle.log_start();
+    let to = local.unwrap_or(end).max(handle.local_start()).min(end);
     let records = PartitionReader::committed(&handle).count_records(start..to.max(start)).await?;
     let records = records.saturating_sub(context.skipped_in(&handle, start..to));
     Ok(Deletion { records, is_upper_bound: records > 0 && (local < Some(to) || progress.has_transactions) })
 }
 
 fn expired_below(context: &NodeContext, handle: &ReplicaHandle, settings: &TopicSettings) -> Option<Offset> {
-    let (mut segments, ages, wall) = (handle.reader()?.segments()?, handle.ages(), wall_clock());
+    let mut segments = handle.reader()?.segments()?;
+    let ages = handle.ages();
+    let wall = wall_clock();
     for segment in &mut segments {
         // The replicas agree on ages only while the topic has a limit.
         segment.written = segment.written.min(ages.dated(*segment, context.clock.now(), Some(wall)).written);

@@ -82,14 +82,16 @@ pub async fn list_partitions(
         }
         _ => snapshots::for_list(context, request.max_age_ms).await?,
     };
-    let (catalogue, view) = (&*snapshot.catalogue, &snapshot.view);
+    let catalogue = &*snapshot.catalogue;
+    let view = &snapshot.view;
     let mut topics: Vec<&TopicInfo> = match &wanted {
         Some(wanted) => vec![lookup::topic_for(caller, Operation::Describe, catalogue, wanted)?],
         None => catalogue.topics().filter(|info| !info.name.is_reserved()).collect(),
     };
     topics.retain(|info| caller.sees_topic(info.name.as_str()));
     topics.sort_by(|a, b| a.name.cmp(&b.name));
-    let (mut answer, mut room) = (ListPartitionsResponse::default(), at_most(request.limit));
+    let mut answer = ListPartitionsResponse::default();
+    let mut room = at_most(request.limit);
     for topic in topics {
         let mut found: Vec<&PartitionInfo> = catalogue.partitions_of(topic.topic).collect();
         found.retain(|info| !request.moving || !info.is_confirmed());
@@ -113,8 +115,8 @@ fn description<'a>(
 ) -> TopicDescription {
     let config = topic.settings.listed(catalogue.level());
     let is_own = |key: &&String| Setting::named(key).is_ok_and(|setting| topic.settings.own(setting).is_some());
-    let (mut config_notes, racks) =
-        (topic.settings.notes(), LeaderRacks::new(catalogue, topic.settings.leader_racks()));
+    let mut config_notes = topic.settings.notes();
+    let racks = LeaderRacks::new(catalogue, topic.settings.leader_racks());
     config_notes.extend(racks.note().map(|note| (LEADER_RACKS.to_owned(), note)));
     TopicDescription {
         name: topic.name.to_string(),

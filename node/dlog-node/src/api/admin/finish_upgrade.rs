@@ -23,7 +23,8 @@ pub async fn finish(
 ) -> Result<FinishUpgradeResponse, ErrorDetail> {
     let levels = levels(context).await;
     let catalogue = context.catalogue();
-    let (before, level) = (catalogue.level(), finished_level(&catalogue, &levels)?);
+    let before = catalogue.level();
+    let level = finished_level(&catalogue, &levels)?;
     if level > before && !request.dry_run {
         match execute(context, caller, None, CommandBody::RaiseLevel(RaiseLevel { level })).await? {
             CommandOutcome::LevelRaised { .. } => {}

@@ -37,7 +37,8 @@ pub async fn set(
     is_dry: bool,
 ) -> Result<(), ErrorDetail> {
     if timeout.is_some_and(|timeout| !(shortest(context)..=SESSION_MAX).contains(&timeout)) {
-        let (least, most) = (shortest(context).as_millis(), SESSION_MAX.as_millis());
+        let least = shortest(context).as_millis();
+        let most = SESSION_MAX.as_millis();
         return Err(invalid_argument(format!("a group's session timeout is {least} to {most} ms")));
     }
     if !Metadata::new(Arc::clone(context)).has_level(LEVEL_OF_GROUP_SESSIONS).await? {

@@ -42,14 +42,15 @@ pub(super) fn check_stop(catalogue: &Catalogue, view: &ClusterView, node: &NodeI
     let metadata = subject("the cluster's metadata".to_owned(), LogId::GROUP_ZERO);
     let subjects: Vec<Subject> = metadata.into_iter().chain(partitions).collect();
     let stopped = may_lose(&[node.node], &subjects).remove(0).stopped;
-    match stopped.is_empty() {
-        true => Ok(()),
-        false => Err(refuse(format!(
+    if stopped.is_empty() {
+        Ok(())
+    } else {
+        Err(refuse(format!(
             "node {} can't be spared now: without it {} could not accept writes, because other replicas are not in \
              sync; start the nodes that are down, or wait for them (dlog cluster health --wait)",
             node.name,
             listed(stopped)
-        ))),
+        )))
     }
 }
 
@@ -62,14 +63,15 @@ pub(super) fn check_destinations(
     let stays = forecast.moves.iter().filter(|planned| planned.from == node.node && planned.to.is_none());
     let name = |planned: &Move| Some(partition_name(catalogue, catalogue.partition(planned.topic, planned.partition)?));
     let stuck: Vec<String> = stays.filter_map(name).collect();
-    match stuck.is_empty() {
-        true => Ok(()),
-        false => Err(refuse(format!(
+    if stuck.is_empty() {
+        Ok(())
+    } else {
+        Err(refuse(format!(
             "no available node can take the replicas that node {} holds of {}, or those partitions have no leader; \
              start the nodes that are down, or add a new one",
             node.name,
             listed(stuck)
-        ))),
+        )))
     }
 }
 
@@ -90,13 +92,14 @@ pub(super) fn check_dead(catalogue: &Catalogue, view: &ClusterView, node: &NodeI
     let held = catalogue.replicas_on(node.node).map(|(_, partition)| partition);
     let without: Vec<String> =
         held.filter(|info| view.leader(info.log).is_none()).map(|info| partition_name(catalogue, info)).collect();
-    match without.is_empty() {
-        true => Ok(()),
-        false => Err(refuse(format!(
+    if without.is_empty() {
+        Ok(())
+    } else {
+        Err(refuse(format!(
             "without node {name} there is no leader for {}: records may be lost permanently if it is removed. \
              Restart it or the other nodes that are down. If they are lost, stop all others, and run `dlog recover`; \
              or delete the topic, if it is one of yours and you don't need its records",
             listed(without)
-        ))),
+        )))
     }
 }

@@ -47,7 +47,8 @@ pub async fn reassign(
         let mut running = JoinSet::new();
         for (place, one) in some.iter().enumerate() {
             let planned = if Instant::now() < deadline { commands(catalogue, &view, one) } else { Err(too_late()) };
-            let (context, caller) = (Arc::clone(context), caller.clone());
+            let context = Arc::clone(context);
+            let caller = caller.clone();
             running.spawn(async move { (place, execute_all(&context, &caller, planned).await) });
         }
         let mut done = running.join_all().await;
@@ -73,7 +74,9 @@ fn commands(
         let name = catalogue.topic(info.topic).map(|topic| format!("{}/{}", topic.name, info.index));
         check_alive(catalogue, info, view, &name.unwrap_or_default(), nodes)?;
     }
-    let (topic, partition, preferred) = (info.topic.0, info.index.0, info.preferred.node());
+    let topic = info.topic.0;
+    let partition = info.index.0;
+    let preferred = info.preferred.node();
     let set = SetReplicas { topic, partition, nodes: nodes.iter().map(|node| node.0).collect(), intent: info.intent.0 };
     // If the preferred node leaves, the catalogue prefers the first one by itself.
     let first = nodes.first().filter(|first| **first != preferred && nodes.contains(&preferred));

@@ -41,10 +41,8 @@ pub async fn relocate(
         intent: info.intent.0,
     };
     let body = CommandBody::SetReplicas(set);
-    let outcome = match request.dry_run {
-        true => dry_run(&catalogue, body).0,
-        false => execute(context, caller, id, body).await?,
-    };
+    let outcome =
+        if request.dry_run { dry_run(&catalogue, body).0 } else { execute(context, caller, id, body).await? };
     match outcome {
         CommandOutcome::ReplicasIntended { .. } => {
             let from = info.intended.iter().map(|replica| catalogue.node_name(replica.node())).collect();

@@ -27,7 +27,8 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 pub async fn check(context: &Arc<NodeContext>, request: CheckTierRequest) -> Result<CheckTierResponse, ErrorDetail> {
     let _ = barrier(context, CATCH_UP_TIMEOUT).await;
     let catalogue = context.catalogue();
-    let mark = catalogue.tier_store().filter(|_| request.reset && catalogue.has_tiered_topics()).map(keys::store);
+    let mark =
+        if request.reset && catalogue.has_tiered_topics() { catalogue.tier_store().map(keys::store) } else { None };
     let refused = |error: String| {
         ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Service, format!("node {} {error}", context.config.name))
     };
@@ -38,7 +39,10 @@ pub async fn check(context: &Arc<NodeContext>, request: CheckTierRequest) -> Res
     let is_new_store = missing_mark.is_some();
     // A node whose mount is missing fails this, since the others don't see its probe.
     let nodes = tier_check::run_for(context, is_new_store).await.nodes;
-    if let Some(mark) = missing_mark.filter(|_| !request.dry_run && nodes.iter().all(|node| node.error.is_none())) {
+    if let Some(mark) = missing_mark
+        && !request.dry_run
+        && nodes.iter().all(|node| node.error.is_none())
+    {
         in_time(remote(context).map_err(refused)?.put(&mark, Bytes::new())).await.map_err(refused)?;
         tracing::warn!("an operator has replaced the object store; records that only the old one had are lost");
     }

@@ -43,10 +43,8 @@ pub async fn transfer(
     let from = check_in_sync(&catalogue, info, &view, &partition_name, target)?;
     let prefer = PreferLeader { topic: topic.topic.0, partition: info.index.0, node: target.node().0 };
     let body = CommandBody::PreferLeader(prefer);
-    let outcome = match request.dry_run {
-        true => dry_run(&catalogue, body).0,
-        false => execute(context, caller, id, body).await?,
-    };
+    let outcome =
+        if request.dry_run { dry_run(&catalogue, body).0 } else { execute(context, caller, id, body).await? };
     match outcome {
         CommandOutcome::LeaderPreferred { .. } => {
             Ok(TransferLeadershipResponse { from: catalogue.node_name(from.node()), to: request.to })
@@ -71,12 +69,11 @@ fn target(
         let holders = holders.join(", ");
         invalid_argument(format!("node {name} holds no replica of {partition_name}; its replicas are on {holders}"))
     })?;
-    match node.may_lead() {
-        true => Ok(target),
-        false => {
-            let text = format!("node {name} can't be a leader: it is {}", node.state);
-            Err(ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Service, text))
-        }
+    if node.may_lead() {
+        Ok(target)
+    } else {
+        let text = format!("node {name} can't be a leader: it is {}", node.state);
+        Err(ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Service, text))
     }
 }
 
@@ -87,11 +84,13 @@ fn check_rack(
     partition_name: &str,
     target: ReplicaId,
 ) -> Result<(), ErrorDetail> {
-    let (racks, preferred) = (LeaderRacks::of(catalogue, info), leadership::preferred(catalogue, info).node());
+    let racks = LeaderRacks::of(catalogue, info);
+    let preferred = leadership::preferred(catalogue, info).node();
     if racks.place(target.node()) <= racks.place(preferred) {
         return Ok(());
     }
-    let (name, better) = (catalogue.node_name(target.node()), catalogue.node_name(preferred));
+    let name = catalogue.node_name(target.node());
+    let better = catalogue.node_name(preferred);
     Err(invalid_argument(format!(
         "node {name} can't lead {partition_name}: leader.racks={} prefers {better}; give the topic other racks, or \
          none, with `dlog topic alter`",

@@ -73,7 +73,8 @@ pub fn begin(
     let line =
         audit::Line::begin(caller, format!("trim {} to offset {to}", context.replicas.names.of_log(replica.log)));
     let (reply, answer) = oneshot::channel();
-    let (handle, replicas) = (Arc::clone(replica), Arc::clone(&context.replicas));
+    let handle = Arc::clone(replica);
+    let replicas = Arc::clone(&context.replicas);
     tokio::spawn(async move {
         let to = PartitionReader::committed(&handle).measure_log_start(to, SEARCH_TIMEOUT).await;
         match replicas.confirm(to, |catalogue| check(catalogue, handle.log)).await {

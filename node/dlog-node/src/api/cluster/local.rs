@@ -32,12 +32,14 @@ pub async fn topics(
     caller: &Caller,
     request: v1::LocalTopicsRequest,
 ) -> Result<v1::LocalTopicsResponse, ErrorDetail> {
-    let (catalogue, deadline) = (context.catalogue(), Instant::now() + SETTLE_WITHIN);
+    let catalogue = context.catalogue();
+    let deadline = Instant::now() + SETTLE_WITHIN;
     if catalogue.nodes().next().is_none() {
         let text = "this node hasn't received the cluster's metadata yet, so it has no topics";
         return Err(ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Service, text));
     }
-    let (mut topics, mut bytes) = (Vec::new(), 0);
+    let mut topics = Vec::new();
+    let mut bytes = 0;
     for info in catalogue.topics() {
         if info.topic.0 <= request.after || info.name.is_reserved() || !caller.sees_topic(info.name.as_str()) {
             continue;
@@ -80,8 +82,10 @@ fn nodes_of(catalogue: &Catalogue, partition: &PartitionInfo) -> Vec<String> {
 async fn replica(handle: &ReplicaHandle, deadline: Instant) -> LocalReplica {
     if handle.progress().is_stopped {
         // An ordinary read gets nothing, so all its records count as unconfirmed.
-        let (log_start, local_start) = (handle.log_start().0, handle.local_start().0);
-        let (log_end, bytes) = (handle.progress().log_end.0, handle.stored_bytes());
+        let log_start = handle.log_start().0;
+        let local_start = handle.local_start().0;
+        let log_end = handle.progress().log_end.0;
+        let bytes = handle.stored_bytes();
         return LocalReplica { log_start, local_start, end: log_start, log_end, bytes, ..LocalReplica::default() };
     }
     let (progress, end, open_transactions) = loop {
@@ -139,18 +143,25 @@ pub async fn positions(
     if coordinator >= COORDINATORS {
         return Err(invalid_argument(format!("coordinator is {coordinator}, 0 to {} are allowed", COORDINATORS - 1)));
     }
-    let (catalogue, log) = (context.catalogue(), log_of(coordinator));
+    let catalogue = context.catalogue();
+    let log = log_of(coordinator);
     let handle = context.find_replica(log);
     // The state of a replica that can't start may be old. The log doesn't exist before the first group does.
-    let lacked = catalogue.partition_of_log(log).filter(|_| handle.as_ref().is_none_or(|it| it.progress().is_stopped));
+    let lacked =
+        if handle.as_ref().is_none_or(|it| it.progress().is_stopped) { catalogue.partition_of_log(log) } else { None };
     let only_on = lacked.map(|info| nodes_of(&catalogue, info)).unwrap_or_default();
     let Some(handle) = handle else { return Ok(v1::LocalPositionsResponse { positions: Vec::new(), only_on }) };
-    let (state, caller) = (context.groups.states.of(handle.replica), caller.clone());
+    let state = context.groups.states.of(handle.replica);
+    let caller = caller.clone();
     let read = move || {
         let seen = committed_offsets::of_all_groups(&*state).into_iter().filter_map(|(group, (topic, index), at)| {
             let is_seen = caller.sees_group(&group) && caller.sees_topic(catalogue.topic(topic)?.name.as_str());
-            let offset = at.next_offset().filter(|_| is_seen)?.0;
-            let (topic_id, partition) = (topic.0, index.0);
+            if !is_seen {
+                return None;
+            }
+            let offset = at.next_offset()?.0;
+            let topic_id = topic.0;
+            let partition = index.0;
             Some(LocalPosition { group, topic_id, partition, offset, metadata: at.metadata, committed_ms: at.at_ms })
         });
         page(seen.collect(), after.as_ref())

@@ -111,9 +111,10 @@ impl Metadata {
     /// replica of some partition.
     pub async fn leaders(&self, catalogue: &Catalogue, topics: &[&TopicInfo]) -> Leaders<'_> {
         let mut partitions = topics.iter().flat_map(|info| catalogue.partitions_of(info.topic));
-        let view = match partitions.all(|partition| self.own_hint(partition.log).is_some()) {
-            true => Arc::default(),
-            false => self.reports().await,
+        let view = if partitions.all(|partition| self.own_hint(partition.log).is_some()) {
+            Arc::default()
+        } else {
+            self.reports().await
         };
         Leaders { metadata: self, view }
     }

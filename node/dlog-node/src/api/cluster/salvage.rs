@@ -38,8 +38,8 @@ pub async fn read(
             return Err(unavailable("the last records aren't in a segment yet".to_owned()));
         }
     }
-    let (data_dir, shard) =
-        (context.config.data_dir.clone(), ShardId(shard_of(handle.replica, context.shards.len()) as u16));
+    let data_dir = context.config.data_dir.clone();
+    let shard = ShardId(shard_of(handle.replica, context.shards.len()) as u16);
     // The first pass goes on if its client gives up, so that the next request finds it done.
     let mut begun = handle.salvage.clone().lock_owned().await;
     let _permit = context.memory().reads.acquire().await;
@@ -52,13 +52,16 @@ pub async fn read(
             Some(known) => known,
             None => (request.clone(), first_pass(&disk, shard, &handle, &request)?),
         };
-        let (from, end) = (Offset(request.from).max(handle.log_start()), salvage.end().min(Offset(request.log_end)));
+        let from = Offset(request.from).max(handle.log_start());
+        let end = salvage.end().min(Offset(request.log_end));
         if from >= end {
             return Ok(SalvageResponse { next: request.from, ..SalvageResponse::default() });
         }
         let part = salvage.read(&disk, from);
-        *begun = Some((first, salvage)).filter(|_| part.next.0 < request.log_end);
-        let (next, is_unreadable, has_undecided) = (part.next.0, part.batches.is_none(), part.has_undecided);
+        *begun = if part.next.0 < request.log_end { Some((first, salvage)) } else { None };
+        let next = part.next.0;
+        let is_unreadable = part.batches.is_none();
+        let has_undecided = part.has_undecided;
         Ok(SalvageResponse {
             batches: part.batches.into_iter().flatten().map(|(_, bytes)| bytes).collect(),
             next,

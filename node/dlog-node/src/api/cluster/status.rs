@@ -102,13 +102,14 @@ pub(super) fn nodes(
     let to_lead = Leaderships::of(catalogue, view);
     let status = |info: &NodeInfo| {
         let report = view.node(info.node);
-        let leaves: Vec<LogId> = match info.takes_replicas() {
-            true => Vec::new(),
-            false => catalogue.replicas_on(info.node).map(|(_, partition)| partition.log).collect(),
+        let leaves: Vec<LogId> = if info.takes_replicas() {
+            Vec::new()
+        } else {
+            catalogue.replicas_on(info.node).map(|(_, partition)| partition.log).collect()
         };
         let role = health.nodes.iter().find(|node| node.node == info.node).map_or(NodeRole::Unknown, |node| node.role);
         let intended = || u32::try_from(catalogue.replicas_on(info.node).count()).unwrap_or(u32::MAX);
-        let down_for = presence.absent_for(info.node).filter(|_| report.is_none());
+        let down_for = if report.is_none() { presence.absent_for(info.node) } else { None };
         v1::NodeStatus {
             node: Some(node_message(info, listener)),
             alive: report.is_some(),
@@ -130,7 +131,9 @@ pub(super) fn nodes(
 
 /// The summary of the cluster's state.
 pub(super) fn status(context: &NodeContext, snapshot: &ClusterSnapshot) -> v1::StatusResponse {
-    let (catalogue, view, health) = (&snapshot.catalogue, &snapshot.view, snapshot.health());
+    let catalogue = &snapshot.catalogue;
+    let view = &snapshot.view;
+    let health = snapshot.health();
     let leader = health.nodes.iter().find(|node| node.role == NodeRole::Leader);
     v1::StatusResponse {
         cluster_id: context.identity.cluster.0.to_vec().into(),

@@ -258,9 +258,10 @@ pub(super) async fn delete(
     };
     let partitions: Vec<Partition> = known.into_iter().map(|(partition, _)| partition).filter(is_chosen).collect();
     let positions = partitions.len() as u32;
-    let wish = match topics.is_empty() {
-        true => Request::Delete { group: group.clone(), keeps_settings: false },
-        false => Request::DeleteOffsets { group: group.clone(), partitions, topics },
+    let wish = if topics.is_empty() {
+        Request::Delete { group: group.clone(), keeps_settings: false }
+    } else {
+        Request::DeleteOffsets { group: group.clone(), partitions, topics }
     };
     service.ask(&group, wish).await?;
     Ok(v1::DeleteGroupResponse { positions })

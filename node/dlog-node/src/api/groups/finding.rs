@@ -36,7 +36,8 @@ const LIST_AGAIN_AFTER: Duration = Duration::from_millis(100);
 /// `no_leader` if no leader is found in time, and the errors of [`prepare`].
 pub async fn node_of(context: &Arc<NodeContext>, metadata: &Metadata, coordinator: u32) -> Result<NodeId, ErrorDetail> {
     prepare(context).await?;
-    let (log, deadline) = (log_of(coordinator), Instant::now() + WAIT);
+    let log = log_of(coordinator);
+    let deadline = Instant::now() + WAIT;
     loop {
         let catalogue = context.catalogue();
         let topic: Vec<_> = catalogue.topic_by_name(COORDINATOR_TOPIC).into_iter().collect();
@@ -113,7 +114,8 @@ where
     let Some(topic) = context.catalogue().topic_by_name(COORDINATOR_TOPIC).map(|info| info.topic) else {
         return (Vec::new(), true);
     };
-    let (asked, deadline) = (context.clock.now(), Instant::now() + LEADERS_WAIT);
+    let asked = context.clock.now();
+    let deadline = Instant::now() + LEADERS_WAIT;
     loop {
         // Only a leader's own report counts: followers name a dead leader for a while.
         let view = snapshots::at_topic(context, topic).await.view;
@@ -122,15 +124,21 @@ where
         };
         let mut lists = list_here(asked).await;
         let lately_led = context.groups.lately_led(asked);
-        let is_complete = (0..COORDINATORS).all(|number| match lists.contains_key(&number) {
-            true => is_elsewhere(number) || context.leading_replica(log_of(number)).is_ok(),
-            false => is_elsewhere(number) && !lately_led.contains_key(&number),
+        let is_complete = (0..COORDINATORS).all(|number| {
+            if lists.contains_key(&number) {
+                is_elsewhere(number) || context.leading_replica(log_of(number)).is_ok()
+            } else {
+                is_elsewhere(number) && !lately_led.contains_key(&number)
+            }
         });
         if is_complete || Instant::now() >= deadline {
             let mut may_be_missed = false;
             lists.retain(|number, _| {
                 let log = log_of(*number);
-                let Some(end) = context.groups.led_until(log).filter(|_| is_elsewhere(*number)) else { return true };
+                let Some(end) = context.groups.led_until(log) else { return true };
+                if !is_elsewhere(*number) {
+                    return true;
+                }
                 let is_listed_there = view.leader(log).is_some_and(|leader| leader.is_in_all_lists);
                 let is_listed_here = !is_listed_there && asked < end.plus(LISTED_TWICE_FOR);
                 may_be_missed |= !is_listed_there && !is_listed_here;

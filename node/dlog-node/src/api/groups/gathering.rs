@@ -38,12 +38,14 @@ impl GroupApi {
         while !self.is_unused().await? {
             let mut asked = JoinSet::new();
             for node in self.context.catalogue().nodes().map(|info| info.node) {
-                let (is_own, part) = (node == self.context.node_id(), list(Arc::clone(&self.context), node));
+                let is_own = node == self.context.node_id();
+                let part = list(Arc::clone(&self.context), node);
                 asked.spawn(async move {
                     if is_own { part.await } else { tokio::time::timeout(REPORT_TIMEOUT, part).await.ok()? }
                 });
             }
-            let (mut items, mut coordinators) = (Vec::new(), BTreeSet::new());
+            let mut items = Vec::new();
+            let mut coordinators = BTreeSet::new();
             for part in asked.join_all().await.into_iter().flatten() {
                 items.extend(part.items);
                 coordinators.extend(part.coordinators);

@@ -45,7 +45,8 @@ impl GroupApi {
         if let Some(mut node) = self.members_coordinator(&request.group).await? {
             return forwarded(node.heartbeat(self.context.peers.request(request)).await);
         }
-        let (group, epoch) = (request.group.clone(), request.epoch);
+        let group = request.group.clone();
+        let epoch = request.epoch;
         // A newcomer that doesn't follow would miss the partitions that this node doesn't know yet.
         let catalogue = catalogue_for(&self.context, &self.metadata, &group, |_| epoch != JOINS).await?;
         match self.context.ask_group(&group, Request::Beat(Box::new(beat(&catalogue, request)))).await? {
@@ -118,9 +119,10 @@ fn check(request: &v1::HeartbeatRequest) -> Result<(), ErrorDetail> {
 }
 
 fn check_count(topics: &[v1::TopicPartitions]) -> Result<(), ErrorDetail> {
-    match topics.iter().map(|topic| topic.partitions.len()).sum::<usize>() <= PARTITIONS_MAX as usize {
-        true => Ok(()),
-        false => Err(invalid_argument(format!("a request may name {PARTITIONS_MAX} partitions at most"))),
+    if topics.iter().map(|topic| topic.partitions.len()).sum::<usize>() <= PARTITIONS_MAX as usize {
+        Ok(())
+    } else {
+        Err(invalid_argument(format!("a request may name {PARTITIONS_MAX} partitions at most")))
     }
 }
 

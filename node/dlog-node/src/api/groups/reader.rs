@@ -45,7 +45,8 @@ pub(super) async fn join(
     first.topics.sort_unstable();
     first.topics.dedup();
     first.topics.iter().try_for_each(|topic| committed_offsets::topic_name(topic).map(drop))?;
-    let (group, topics) = (first.group.clone(), first.topics.clone());
+    let group = first.group.clone();
+    let topics = first.topics.clone();
     committed_offsets::confirm_ids(service, &group, &first.topic_ids).await?;
     // Asked before the join too, so that a reader that is refused doesn't keep the group from others.
     committed_offsets::stable(service, &group, &topics).await?;

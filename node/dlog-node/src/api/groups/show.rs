@@ -59,14 +59,14 @@ pub(super) async fn list_here(service: &GroupApi, topic: &str) -> v1::ListGroups
 /// `no_leader` if a coordinator has no leader.
 pub(super) async fn list_all(service: &GroupApi, topic: &str) -> Result<v1::ListGroupsResponse, ErrorDetail> {
     let list = |context: Arc<NodeContext>, node| {
-        let (service, topic) = (service.clone(), topic.to_owned());
+        let service = service.clone();
+        let topic = topic.to_owned();
         async move {
-            let listed = match node == context.node_id() {
-                true => list_here(&service, &topic).await,
-                false => {
-                    let request = context.peers.request(v1::ListGroupsRequest { topic });
-                    context.peers.groups(node).ok()?.list_groups(request).await.ok()?.into_inner()
-                }
+            let listed = if node == context.node_id() {
+                list_here(&service, &topic).await
+            } else {
+                let request = context.peers.request(v1::ListGroupsRequest { topic });
+                context.peers.groups(node).ok()?.list_groups(request).await.ok()?.into_inner()
             };
             Some(Part { items: listed.groups, coordinators: listed.coordinators })
         }

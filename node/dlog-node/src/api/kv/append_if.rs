@@ -53,7 +53,8 @@ async fn check_and_append(
     // The first lookup may use an index that lags: the replica refuses the write if this key has
     // changed since. Only an open transaction makes it wait.
     let looks_at_once = is_on_key && progress.open_from.is_none();
-    let (mut end, mut changes) = (if looks_at_once { Offset::ZERO } else { progress.high_watermark }, replica.watch());
+    let mut end = if looks_at_once { Offset::ZERO } else { progress.high_watermark };
+    let mut changes = replica.watch();
     loop {
         let seen = tokio::select! {
             biased;

@@ -76,7 +76,8 @@ fn log_refused(formed: Option<&Formed>, connection: &PeerConnection, first: &Pee
     let node = first.hello.as_ref().map(|hello| hello.name.as_str());
     let error = &refused.error.message;
     let is_passing = refused.error.code == ErrorCode::Unavailable && first.hello.is_some();
-    let Some(formed) = formed.filter(|_| !is_passing) else {
+    let formed = if is_passing { None } else { formed };
+    let Some(formed) = formed else {
         return tracing::debug!(node, error, "rejected a connection from a node");
     };
     let Some(times) = formed.context.grouped_log.warns(error) else { return };
@@ -182,7 +183,7 @@ async fn next_bundle(
     pool: Option<&Pool>,
 ) -> Option<(Bytes, Option<Reservation>)> {
     let length = bundles.next_length().await.ok()??;
-    let mut memory = pool.filter(|_| length > READ_AHEAD_BYTES).map(Pool::reservation);
+    let mut memory = if length > READ_AHEAD_BYTES { pool.map(Pool::reservation) } else { None };
     if let Some(memory) = &mut memory {
         memory.resize(length).await.ok()?;
     }
@@ -201,7 +202,8 @@ impl Told {
     /// A notice with the addresses of the connected nodes and this node's state. It leaves out
     /// what hasn't changed.
     fn news(&mut self, context: &NodeContext) -> v1::StateNotice {
-        let (book, mut notice) = (context.peers.book(), v1::StateNotice::default());
+        let book = context.peers.book();
+        let mut notice = v1::StateNotice::default();
         let generation = book.generation();
         if self.addresses.replace(generation) != Some(generation) {
             let known = |(node, peer_address): (NodeId, String)| v1::NodeAddress { node_id: node.0, peer_address };
@@ -223,7 +225,8 @@ fn route(
     unpacker: &mut Unpacker,
     refusals: &mpsc::Sender<PeerNotice>,
 ) -> Option<Vec<FromPeers>> {
-    let (own, shards) = (formed.context.node_id(), formed.context.shards.len());
+    let own = formed.context.node_id();
+    let shards = formed.context.shards.len();
     let refuse = |log, text| refuse(&formed.context, peer.node, log, text, refusals);
     let mut by_shard = Vec::from_iter((0..shards).map(|_| FromPeers::default()));
     let others = convert::read_bundle(bundle, |read| match read {
@@ -259,7 +262,8 @@ fn route(
 fn refuse(context: &NodeContext, peer: NodeId, log: Option<LogId>, text: String, refusals: &mpsc::Sender<PeerNotice>) {
     if let Some(times) = context.grouped_log.warns(&text) {
         let names = &context.replicas.names;
-        let (node, partition) = (names.of_node(peer), log.map(|log| names.of_log(log)));
+        let node = names.of_node(peer);
+        let partition = log.map(|log| names.of_log(log));
         tracing::warn!(node, partition, error = text, times, "rejected a message from a node");
     }
     let error = ErrorDetail::rejected(ErrorCode::InvalidArgument, Stage::Connection, text);

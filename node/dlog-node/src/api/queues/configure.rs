@@ -80,7 +80,7 @@ impl QueueApi {
                     self.groups.allow_creation(caller, request.clone(), &preset, matches!(named, Named::Group))?
                 }
             };
-            let what = what.filter(|_| !request.dry_run);
+            let what = if request.dry_run { None } else { what };
             let error = match audit::record(self.context(), caller, what, self.carry_out(allowed), |_| true).await {
                 Err(error) if matches!(error.code, ErrorCode::UnknownGroup | ErrorCode::GroupInUse) => error,
                 result => return result,
@@ -207,9 +207,10 @@ impl QueueApi {
             return forwarded(peers.queues(node)?.describe(peers.request(request)).await);
         }
         let queue = request.queue;
-        let asked = match request.definition_only {
-            true => Request::Define { queue: queue.clone() },
-            false => Request::Status { queue: queue.clone() },
+        let asked = if request.definition_only {
+            Request::Define { queue: queue.clone() }
+        } else {
+            Request::Status { queue: queue.clone() }
         };
         match self.ask(asked).await? {
             Answer::Defined(defined) => {

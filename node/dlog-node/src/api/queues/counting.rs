@@ -34,7 +34,8 @@ impl QueueApi {
     /// Counts the letters of a queue that is coordinated here. Returns whether it has finished.
     pub(super) async fn count_letters(&self, queue: &str, measured: &MeasuredQueue) -> Result<bool, ErrorDetail> {
         in_time(self.settle_old_progress(queue, &measured.letter_topics)).await?;
-        let (deadline, mut results) = (Instant::now() + TURN, Vec::new());
+        let deadline = Instant::now() + TURN;
+        let mut results = Vec::new();
         for span in &measured.uncounted {
             results.push(self.count_in(queue, *span, deadline).await);
         }
@@ -92,12 +93,14 @@ impl QueueApi {
     }
 
     async fn search_here(&self, LetterSearch { queue, span }: &LetterSearch) -> Result<LettersFound, ErrorDetail> {
-        let (catalogue, (topic, index)) = (self.context().catalogue(), span.partition());
+        let catalogue = self.context().catalogue();
+        let (topic, index) = span.partition();
         let topic = lookup::topic(&catalogue, &TopicRef::Id(topic))?;
         let log = lookup::partition(&catalogue, topic, index)?.log;
         let reader = PartitionReader::new(&self.context().leading_replica(log)?.0, Isolation::Uncommitted);
         let end = reader.replica.leader_progress(Instant::now() + CALL_TIMEOUT).await?.high_watermark;
-        let (offsets, read) = (Offset(span.first)..end.min(Offset(span.end)), Span { end: span.first, ..*span });
+        let offsets = Offset(span.first)..end.min(Offset(span.end));
+        let read = Span { end: span.first, ..*span };
         let mut found = LettersFound { read, topic: topic.name.to_string(), ..LettersFound::default() };
         if offsets.is_empty() {
             return Ok(found);

@@ -235,10 +235,13 @@ impl Letters<'_> {
     }
 
     fn letter(&self, run: &Dying, offset: u64, record: Option<Record>) -> Record {
-        let (topic, queue, has_record) = (self.topic.to_owned(), self.burial.queue.clone(), record.is_some());
+        let topic = self.topic.to_owned();
+        let queue = self.burial.queue.clone();
+        let has_record = record.is_some();
         // The commands of version 0.7 know a letter without its record only by its message.
         let message = if has_record { run.reason.clone() } else { format!("{}{NOT_COPIED}", run.reason) };
-        let (partition, deliveries) = (run.span.index, run.deliveries);
+        let partition = run.span.index;
+        let deliveries = run.deliveries;
         let mut letter = Record { timestamp: wall_clock(), ..record.unwrap_or_default() };
         Origin { topic, partition, offset, queue, deliveries, message, has_record }.add_to(&mut letter);
         letter

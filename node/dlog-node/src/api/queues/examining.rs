@@ -34,7 +34,8 @@ pub(super) fn examine(examiner: &Examiner, holder: u64, span: Span, batch: Bytes
 }
 
 fn try_examine(examiner: &Examiner, holder: u64, span: Span, batch: Bytes, mut wanted: u64) -> Option<Vec<Part>> {
-    let (mut withheld, mut end) = (Vec::<Settlement>::new(), span.first);
+    let mut withheld = Vec::<Settlement>::new();
+    let mut end = span.first;
     for found in decode_records(&batch).ok()? {
         let found = found.ok()?;
         let job = Span { first: found.offset.0, end: found.offset.0 + 1, ..span };
@@ -49,7 +50,9 @@ fn try_examine(examiner: &Examiner, holder: u64, span: Span, batch: Bytes, mut w
         return Some(vec![Part::Due(span, batch)]);
     }
     let split = SplitBatch::parse_within(&batch, 0).ok()?;
-    let (mut parts, mut withheld, mut first) = (Vec::new(), withheld.into_iter().peekable(), span.first);
+    let mut parts = Vec::new();
+    let mut withheld = withheld.into_iter().peekable();
+    let mut first = span.first;
     while first < end {
         let part = if let Some(settlement) = withheld.next_if(|next| next.span.first == first) {
             Part::Withheld(settlement)

@@ -148,7 +148,8 @@ impl QueueApi {
     /// later. Returns their topics.
     async fn check_written(&self, spans: &[Span]) -> Result<BTreeMap<TopicId, String>, ErrorDetail> {
         let catalogue = self.context().catalogue();
-        let (mut topics, mut ends) = (BTreeMap::new(), BTreeMap::new());
+        let mut topics = BTreeMap::new();
+        let mut ends = BTreeMap::new();
         for span in spans {
             let (id, index) = span.partition();
             let topic = lookup::topic(&catalogue, &TopicRef::Id(id))?;

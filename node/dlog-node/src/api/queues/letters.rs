@@ -126,7 +126,8 @@ impl QueueApi {
     }
 
     async fn letters_here(&self, request: v1::ListLettersRequest) -> Result<v1::ListLettersResponse, ErrorDetail> {
-        let (queue, from) = (request.queue, request.from.map(|from| (span(&from).partition(), from.first)));
+        let queue = request.queue;
+        let from = request.from.map(|from| (span(&from).partition(), from.first));
         let catalogue = catalogue_for(self.context(), self.groups.metadata(), &queue, |_| false).await?;
         let status = self.status_here(&queue).await?;
         let names = if from.is_none() { letter_topics(&catalogue, &status) } else { Vec::new() };
@@ -195,9 +196,11 @@ impl QueueApi {
         let jobs = request.ranges.iter().filter_map(|range| range.jobs.as_ref());
         let count = jobs.fold(0, |sum: u64, jobs| sum.saturating_add(jobs.end - jobs.first));
         let what = if count > 0 { format!("{count} dead jobs") } else { "dead letters".to_owned() };
-        let what = verb
-            .filter(|_| self.groups.passes_on())
-            .map(|verb| format!("{verb} {what} of queue {}", quote(&request.queue)));
+        let what = if self.groups.passes_on() {
+            verb.map(|verb| format!("{verb} {what} of queue {}", quote(&request.queue)))
+        } else {
+            None
+        };
         let carry_out = self.carry_out_letters(request, change);
         // Only remembered jobs are counted.
         let is_applied: fn(&v1::ChangeLettersResponse) -> bool = if count > 0 { |it| it.changed > 0 } else { |_| true };
@@ -233,9 +236,13 @@ impl QueueApi {
         else {
             return Err(unexpected());
         };
-        let claimed = parts.iter().filter(|_| change == LetterChange::Claim).map(|part| range(part.letters));
+        let claimed = if change == LetterChange::Claim {
+            parts.iter().map(|part| range(part.letters)).collect()
+        } else {
+            Vec::new()
+        };
         let changed = parts.iter().map(LetterRange::job_count).sum();
-        Ok(message!(ChangeLettersResponse { changed: changed, claimed: claimed.collect() }))
+        Ok(message!(ChangeLettersResponse { changed: changed, claimed: claimed }))
     }
 }
 

@@ -34,7 +34,9 @@ impl Monitor {
                 if self.api.is_old_progress(&queue.described).await {
                     continue;
                 }
-                if let Some(definition) = queue.described.definition.as_ref().filter(|_| !queue.uncounted.is_empty()) {
+                if let Some(definition) = queue.described.definition.as_ref()
+                    && !queue.uncounted.is_empty()
+                {
                     queue.counting_trouble =
                         self.troubles.lock().expect("no holder panics").get(&definition.queue).cloned();
                 }
@@ -50,7 +52,8 @@ impl Monitor {
     async fn keep_counting(&self) {
         loop {
             self.measured.notified().await;
-            let (queues, mut troubles) = (self.api.context().groups.queues(), BTreeMap::new());
+            let queues = self.api.context().groups.queues();
+            let mut troubles = BTreeMap::new();
             // The command of version 0.6 may have sent letters that are counted or remembered.
             for queue in queues.iter().filter(|queue| queue.kept > 0 || !queue.uncounted.is_empty()) {
                 let Some(definition) = &queue.described.definition else { continue };

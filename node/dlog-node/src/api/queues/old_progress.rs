@@ -61,7 +61,10 @@ impl QueueApi {
     pub(super) async fn is_old_progress(&self, described: &DescribeQueueResponse) -> bool {
         let (Some(definition), Some(jobs)) = (&described.definition, described.jobs) else { return false };
         let is_unused = jobs.locked + jobs.delayed + jobs.dying + jobs.dead == 0;
-        let Some(owner) = progress_for(&definition.queue).filter(|_| is_unused) else { return false };
+        let Some(owner) = progress_for(&definition.queue) else { return false };
+        if !is_unused {
+            return false;
+        }
         in_time(self.letter_topics_of(owner)).await.is_ok_and(|topics| reads_letters(&definition.topics, &topics))
     }
 

@@ -53,9 +53,10 @@ impl QueueApi {
                 missing(&found).iter().flat_map(|info| &info.holders).map(|replica| replica.node()),
             );
             let peers = &self.context().peers;
-            let ask = async |node| match node == self.context().node_id() {
-                true => Ok(self.locate(&request).await),
-                false => {
+            let ask = async |node| {
+                if node == self.context().node_id() {
+                    Ok(self.locate(&request).await)
+                } else {
                     in_time(async { forwarded(peers.queue_peer(node)?.locate(peers.request(request.clone())).await) })
                         .await
                 }

@@ -191,7 +191,8 @@ impl QueueApi {
             return Ok(taken);
         }
         let ends = join_all(take.sources.iter().map(Source::catch_up)).await;
-        let (mut failure, mut has_grown) = (None, false);
+        let mut failure = None;
+        let mut has_grown = false;
         for ((source, offer), end) in take.sources.iter().zip(offered).zip(ends) {
             match end {
                 Ok(end) => has_grown |= end > offer.span.end,
@@ -217,9 +218,10 @@ impl QueueApi {
             let more = if taken.answer.delay_max_ms > 0 { count.saturating_mul(2).min(JOBS_MAX) } else { 0 };
             count = take.count.max(more);
             let text = "it takes long to pass offsets that have no jobs that are due; try again";
-            let later = match Instant::now() < deadline {
-                true => self.round(take, Vec::new(), count).await,
-                false => Err(ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Storage, text)),
+            let later = if Instant::now() < deadline {
+                self.round(take, Vec::new(), count).await
+            } else {
+                Err(ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Storage, text))
             };
             match later {
                 Ok(later) => {
@@ -257,7 +259,10 @@ impl QueueApi {
         for mut lock in taken.answer.locks.clone() {
             let source = take.sources.iter().find(|source| source.partition == lock.span.partition());
             let source = source.filter(|source| self.lines.failure(&take.queue, source.replica.log).is_none());
-            if let Some(source) = source.filter(|_| has_room && Instant::now() < deadline) {
+            if let Some(source) = source
+                && has_room
+                && Instant::now() < deadline
+            {
                 let read =
                     timeout(READ_WITHIN, self.read(take, source, &mut lock, &mut taken, &mut reports, deadline)).await;
                 let read = read.unwrap_or_else(|_| Err(too_slow()));

@@ -35,7 +35,8 @@ pub async fn change(
 ) -> Result<ChangeAccessResponse, ErrorDetail> {
     caller.may_change_access()?;
     let deadline = Instant::now() + Duration::from_millis(request.wait_ms.into());
-    let (id, is_dry) = (request_id(request.request_id.as_deref())?, request.dry_run);
+    let id = request_id(request.request_id.as_deref())?;
+    let is_dry = request.dry_run;
     request.set_passwords.iter().try_for_each(|new| new.check()).map_err(invalid_argument)?;
     let change = convert::command(request, wall_clock().0);
     let body = CommandBody::ChangeAccess(change.clone());

@@ -108,7 +108,8 @@ impl Courier {
     }
 
     async fn check(&self, check: Check, target: Target) -> Result<Checked, ErrorDetail> {
-        let (context, log) = (&*self.context, log_of(coordinator_of(&check.transactional_id)));
+        let context = &*self.context;
+        let log = log_of(coordinator_of(&check.transactional_id));
         let result = match self.other_leader(log).await? {
             None => in_time(targets::check_here(context, check, target)).await,
             Some(node) => {
@@ -120,7 +121,8 @@ impl Courier {
     }
 
     async fn mark(&self, marker: Marker, target: Target) -> Result<(), ErrorDetail> {
-        let (context, catalogue) = (&*self.context, self.context.catalogue());
+        let context = &*self.context;
+        let catalogue = self.context.catalogue();
         let log = match &target {
             Target::Partition((topic, _)) if catalogue.was_topic_deleted(*topic) => return Ok(()),
             Target::Partition((topic, index)) => catalogue.partition(*topic, *index).ok_or_else(unknown_leader)?.log,

@@ -51,7 +51,8 @@ impl TransactionApi {
         if let Some(mut node) = self.coordinator(&id).await? {
             return forwarded(node.init(self.context().peers.request(request)).await);
         }
-        let (timeout, producer) = (Duration::from_millis(request.timeout_ms.into()), request.producer);
+        let timeout = Duration::from_millis(request.timeout_ms.into());
+        let producer = request.producer;
         let producer = producer.map(ProducerEpoch::try_from).transpose()?;
         match self.ask(Request::Init { id: id.clone(), timeout, producer, connected: None, spare: None }).await? {
             Answer::Producer(producer) => Ok(v1::InitTransactionsResponse {
@@ -117,12 +118,11 @@ impl TransactionApi {
             return Ok(own_list(self.context(), request.all).await);
         }
         let list = |context: Arc<NodeContext>, node| async move {
-            let listed = match node == context.node_id() {
-                true => own_list(&context, request.all).await,
-                false => {
-                    let mut node = context.peers.transactions(node).ok()?;
-                    forwarded(node.list(context.peers.request(request)).await).ok()?
-                }
+            let listed = if node == context.node_id() {
+                own_list(&context, request.all).await
+            } else {
+                let mut node = context.peers.transactions(node).ok()?;
+                forwarded(node.list(context.peers.request(request)).await).ok()?
             };
             Some(Part { items: listed.transactions, coordinators: listed.coordinators })
         };
@@ -131,7 +131,8 @@ impl TransactionApi {
         };
         let seen = self.groups.gather(list).await?.into_iter().filter(|it| sees(&it.transactional_id));
         let by_id = BTreeMap::from_iter(seen.map(|it| (it.transactional_id.clone(), visible(caller, it))));
-        let (transactions, coordinators) = (by_id.into_values().collect(), (0..COORDINATORS).collect());
+        let transactions = by_id.into_values().collect();
+        let coordinators = (0..COORDINATORS).collect();
         Ok(v1::ListTransactionsResponse { transactions, coordinators })
     }
 
@@ -225,7 +226,8 @@ fn required(producer: Option<v1::TransactionProducer>) -> Result<ProducerEpoch, 
 /// The transactions whose coordinators are on this node.
 async fn own_list(context: &Arc<NodeContext>, all: bool) -> v1::ListTransactionsResponse {
     let lists = list_here(context, &Caller::node(&context.auth), all, None).await;
-    let (coordinators, catalogue) = (lists.keys().copied().collect(), context.catalogue());
+    let coordinators = lists.keys().copied().collect();
+    let catalogue = context.catalogue();
     let transactions = lists.into_values().flatten().map(|described| description(&catalogue, described)).collect();
     v1::ListTransactionsResponse { transactions, coordinators }
 }

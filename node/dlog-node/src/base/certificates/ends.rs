@@ -23,7 +23,8 @@ pub struct End {
 
 impl End {
     fn of(file: &'static str, fields: &Fields) -> End {
-        let (at, life) = (fields.until, fields.from.duration_until(fields.until));
+        let at = fields.until;
+        let life = fields.from.duration_until(fields.until);
         let is_short_lived = !fields.is_ca && life <= SHORT_LIFE_MAX;
         let (warning, failure) = if is_short_lived { (life / 4, life / 10) } else { (WARN_AHEAD, UNHEALTHY_AHEAD) };
         let is_unhealthy_from = [CA, CERTIFICATE].contains(&file).then(|| at - failure);
@@ -46,7 +47,7 @@ pub(super) fn of_chain(file: &'static str, pem: &[u8], root: Option<&Fields>) ->
     let all = Fields::of_all(pem)?;
     let issuer = |link: &&Fields| {
         let is_last = link.is_self_signed() || root.is_some_and(|root| root.subject == link.issuer);
-        longest_lived(&all, &link.issuer).filter(|_| !is_last)
+        if is_last { None } else { longest_lived(&all, &link.issuer) }
     };
     Ok(std::iter::successors(all.first(), issuer).take(all.len()).map(|link| End::of(file, link)).collect())
 }

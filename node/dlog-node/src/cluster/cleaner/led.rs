@@ -61,7 +61,7 @@ impl Led {
     /// The cleaner for a log's present term and settings; `None` if it isn't compacted here.
     pub fn renewed(before: Option<Led>, context: &NodeContext, handle: &ReplicaHandle) -> Option<Led> {
         let progress = handle.progress();
-        let reader = handle.reader().filter(|_| progress.role == Role::Leader);
+        let reader = if progress.role == Role::Leader { handle.reader() } else { None };
         let Some((reader, settings)) =
             reader.and_then(|reader| Some((reader, settings_of(&context.catalogue(), handle.log)?)))
         else {
@@ -103,12 +103,14 @@ impl Led {
     }
 
     pub fn step(&mut self, handle: &ReplicaHandle, turn: &Turn<'_>) -> Step {
-        let (context, now) = (turn.context, turn.context.clock.now());
+        let context = turn.context;
+        let now = turn.context.clock.now();
         self.take_request(handle);
         self.take_answers(now, turn);
         self.take_confirmation(now, handle, turn);
         let Some(peers) = context.peers_of(handle, self.term) else { return Step::Waits };
-        let (progress, was_idle) = (handle.progress(), self.pass_bytes().is_none());
+        let progress = handle.progress();
+        let was_idle = self.pass_bytes().is_none();
         let is_lagging = |peer: &&PeerStatus| !peer.in_sync && is_reachable(peer) && peer.replica != handle.replica;
         let leader = Leader {
             now,
@@ -159,7 +161,8 @@ impl Led {
     }
 
     fn ask_for_confirmation(&mut self, log: LogId, finish: Bytes, turn: &Turn<'_>) {
-        let (replicas, used) = (Arc::clone(&turn.context.replicas), self.cleaner.settings());
+        let replicas = Arc::clone(&turn.context.replicas);
+        let used = self.cleaner.settings();
         let (sender, confirmation) = oneshot::channel();
         turn.runtime.spawn(async move {
             let _ =
@@ -170,7 +173,10 @@ impl Led {
 
     /// After a refusal the cleaner keeps its copy, and proposes the same end again.
     fn take_confirmation(&mut self, now: MonotonicTime, handle: &ReplicaHandle, turn: &Turn<'_>) {
-        let Some(finishing) = self.finishing.as_mut().filter(|_| self.answers.is_empty()) else { return };
+        let Some(finishing) = self.finishing.as_mut() else { return };
+        if !self.answers.is_empty() {
+            return;
+        }
         let Poll::Ready(confirmation) = Pin::new(finishing).poll(&mut Context::from_waker(turn.waker)) else { return };
         self.finishing = None;
         match confirmation {
@@ -239,7 +245,8 @@ impl Resources for Spare<'_> {
         }
         let nodes: Vec<NodeId> =
             self.peers.iter().filter(|peer| is_reachable(peer)).map(|peer| peer.replica.node()).collect();
-        let (context, (sender, reports)) = (Arc::clone(self.turn.context), oneshot::channel());
+        let context = Arc::clone(self.turn.context);
+        let (sender, reports) = oneshot::channel();
         self.turn.runtime.spawn(async move {
             let request = NodeReportRequest { totals_only: true, ..NodeReportRequest::default() };
             let _ = sender.send(report::gather_of(&context, nodes, &request).await);

@@ -11,7 +11,8 @@ use dlog_replication::catalogue::NodeInfo;
 use std::net::IpAddr;
 
 pub fn issues(context: &NodeContext) -> impl Iterator<Item = NodeTrouble> {
-    let (config, catalogue) = (&context.config, context.catalogue());
+    let config = &context.config;
+    let catalogue = context.catalogue();
     let uncertified = context.auth.certificates().and_then(|certificates| uncertified(config, &certificates));
     let all = [alone(config, &catalogue), different_listeners(config, &catalogue), ambiguous(config, &catalogue)];
     all.into_iter().chain([uncertified, missing_topics(context)]).flatten()

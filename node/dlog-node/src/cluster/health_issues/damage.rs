@@ -73,7 +73,8 @@ fn damaged(context: &NodeContext, status: &Status) -> Option<NodeTrouble> {
 }
 
 fn forked(context: &NodeContext, handle: &ReplicaHandle) -> Option<NodeTrouble> {
-    let (own, (leader, index)) = (&context.config.name, *handle.fork.get()?);
+    let own = &context.config.name;
+    let (leader, index) = *handle.fork.get()?;
     Some(NodeTrouble {
         code: "replicas_differ".into(),
         subject: context.name_of_log(handle.log),

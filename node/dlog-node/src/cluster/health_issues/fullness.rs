@@ -50,7 +50,8 @@ pub fn issues(context: &NodeContext) -> Vec<NodeTrouble> {
 }
 
 fn warning(partition: &Fullness, subject: impl Fn() -> String) -> Option<NodeTrouble> {
-    let (percent, bound) = (partition.percent(), units::show_bytes(partition.bound));
+    let percent = partition.percent();
+    let bound = units::show_bytes(partition.bound);
     let holds = format!("it holds {percent} % of its retention.bytes, {bound}");
     let nearly_full = (percent >= NEARLY_FULL_PERCENT).then(|| NodeTrouble {
         code: "topic_nearly_full".into(),

@@ -22,7 +22,9 @@ pub fn issues(context: &NodeContext) -> Vec<NodeTrouble> {
 /// The last warning counts those that are left out.
 fn first(lags: &[&TopicLag], most: usize, warning: fn(&TopicLag) -> NodeTrouble) -> Vec<NodeTrouble> {
     let mut warnings = Vec::from_iter(lags.iter().take(most).map(|lag| warning(lag)));
-    if let Some(last) = warnings.last_mut().filter(|_| lags.len() > most) {
+    if let Some(last) = warnings.last_mut()
+        && lags.len() > most
+    {
         last.detail += &format!("; {} more of these are not shown", lags.len() - most);
     }
     warnings
@@ -46,7 +48,8 @@ fn lost_records(lag: &TopicLag) -> NodeTrouble {
 
 fn expires(lag: &TopicLag) -> NodeTrouble {
     let unread = if lag.is_partial { "may have".to_owned() } else { format!("has {}", lag.records) };
-    let (topic, at) = (&lag.topic, lag.expires_ms.map(show_time).unwrap_or_default());
+    let topic = &lag.topic;
+    let at = lag.expires_ms.map(show_time).unwrap_or_default();
     NodeTrouble {
         code: "group_expires".into(),
         subject: format!("group {}", text::escape(&lag.group)),

@@ -11,7 +11,8 @@ pub(super) fn issues(context: &NodeContext) -> Vec<NodeTrouble> {
 
 /// Both ends report the same text, so that health lists it once.
 fn cut_link(context: &NodeContext, peer: NodeId) -> NodeTrouble {
-    let (own, catalogue) = (context.node_id(), context.catalogue());
+    let own = context.node_id();
+    let catalogue = context.catalogue();
     let ends = [own.min(peer), own.max(peer)];
     let addresses = ends.map(|node| catalogue.node(node).map(|info| info.peer_address.clone()).unwrap_or_default());
     NodeTrouble {

@@ -7,7 +7,8 @@ use dlog_protocol::v1::NodeTrouble;
 use dlog_replication::access::{ANONYMOUS, Access};
 
 pub fn issues(context: &NodeContext) -> Vec<NodeTrouble> {
-    let (config, catalogue) = (&context.config, context.catalogue());
+    let config = &context.config;
+    let catalogue = context.catalogue();
     let takes_scram = |it: &&ClientListener| matches!(it.without_tls, WithoutTls::Scram | WithoutTls::ScramOrPlain);
     let mut issues = Vec::from_iter(config.clients.iter().find(takes_scram).map(|it| scram(&config.name, it)));
     for (position, listener) in config.clients.iter().enumerate() {

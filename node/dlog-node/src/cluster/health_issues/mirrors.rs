@@ -57,9 +57,10 @@ fn stale(mirror: &Mirrored) -> Option<NodeTrouble> {
     (mirror.age_ms >= STALE_AFTER_MS).then(|| NodeTrouble {
         code: "mirror_stale".into(),
         subject: mirror.topic.to_string(),
-        detail: match mirror.has_caught_up {
-            true => format!("the copy is {age} old; a failover would lose what its source has taken since"),
-            false => format!("no mirror has reported a complete copy in the {age} since the topic was created"),
+        detail: if mirror.has_caught_up {
+            format!("the copy is {age} old; a failover would lose what its source has taken since")
+        } else {
+            format!("no mirror has reported a complete copy in the {age} since the topic was created")
         },
         next: "check that `dlog mirror run` is running; `dlog mirror status` shows the cause".into(),
         warning: true,

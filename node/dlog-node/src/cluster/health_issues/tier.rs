@@ -14,13 +14,14 @@ const BEHIND_AFTER: Duration = Duration::from_secs(10 * 60);
 
 /// All problems. They are only warnings while no topic needs the store.
 pub fn issues(context: &NodeContext) -> Vec<NodeTrouble> {
-    let (node, catalogue) = (&context.config.name, context.catalogue());
+    let node = &context.config.name;
+    let catalogue = context.catalogue();
     let is_needed = catalogue.has_tiered_topics();
     let Some(remote) = context.replicas.tier.remote() else {
         return Vec::from_iter(is_needed.then(|| without_store(node)));
     };
     let of_store = unusable(node, remote.trouble()).into_iter().chain(shared(node, remote));
-    let of_store = of_store.chain(outsider(node, remote).filter(|_| is_needed));
+    let of_store = of_store.chain(if is_needed { outsider(node, remote) } else { None });
     let mut issues = Vec::from_iter(of_store.map(|issue| NodeTrouble { warning: !is_needed, ..issue }));
     let tiered = catalogue.topics().filter(|info| info.was_tiered).flat_map(|info| catalogue.partitions_of(info.topic));
     let replicas = tiered.filter_map(|partition| context.replicas.get(partition.log));

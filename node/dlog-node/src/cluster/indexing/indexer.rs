@@ -54,7 +54,8 @@ impl Indexer {
     }
 
     async fn follow(&mut self) -> Option<()> {
-        let (replica, mut progress) = (self.reader.replica.replica, self.reader.replica.watch());
+        let replica = self.reader.replica.replica;
+        let mut progress = self.reader.replica.watch();
         let stored = {
             let _turn = self.turns.acquire().await;
             self.context.tables.with(move |index| index.view(replica).coverage()).await?
@@ -75,7 +76,9 @@ impl Indexer {
 
     /// Indexes one read, or waits until that may work.
     async fn step(&mut self, coverage: Coverage, bound: Offset) -> Option<Coverage> {
-        let (from, replica, shards) = (coverage.indexed_to, self.reader.replica.replica, &self.context.shards);
+        let from = coverage.indexed_to;
+        let replica = self.reader.replica.replica;
+        let shards = &self.context.shards;
         let is_full = shards[shard_of(replica, shards.len())].disk_health.state().space.is_full();
         let added = &self.context.tables.bytes_on_full_disk;
         if !is_full {
@@ -113,7 +116,8 @@ impl Indexer {
     /// Empties the replica's index.
     async fn begin(&self) -> Option<Coverage> {
         let _turn = self.turns.acquire().await;
-        let (replica, coverage) = (self.reader.replica.replica, Coverage::begin(self.marks()));
+        let replica = self.reader.replica.replica;
+        let coverage = Coverage::begin(self.marks());
         let clear = move |index: &KeyIndex| match index.view(replica).coverage()? {
             Some(_) => index.write(IndexChanges::clear(replica), coverage),
             // Each deleted range slows reads down for a while.
@@ -123,7 +127,8 @@ impl Indexer {
     }
 
     fn marks(&self) -> LogMarks {
-        let (replica, compacted) = (&self.reader.replica, self.reader.replica.compacted());
+        let replica = &self.reader.replica;
+        let compacted = self.reader.replica.compacted();
         let log_start = replica.committed_log_start();
         LogMarks { log_start, compacted_to: compacted.to, tombstones_below: compacted.tombstones_below }
     }
@@ -138,7 +143,8 @@ fn write(
     after: Coverage,
 ) -> Result<usize, StorageError> {
     drop_hidden(&mut read);
-    let (mut batch, mut bytes) = (IndexChanges::new(replica), 0);
+    let mut batch = IndexChanges::new(replica);
+    let mut bytes = 0;
     for (key, record) in read.batches.iter().flat_map(|batch| changes(batch, from)) {
         if batch.bytes() >= WRITE_BYTES {
             let so_far =

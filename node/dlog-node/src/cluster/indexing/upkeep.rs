@@ -32,7 +32,8 @@ pub async fn run(context: Arc<NodeContext>) {
         let replicas = replicas_of_tables(&context, &context.catalogue());
         erased.retain(|replica, _| replicas.contains_key(replica));
         for handle in replicas.into_values().flatten() {
-            let (replica, compacted_to) = (handle.replica, handle.compacted().to);
+            let replica = handle.replica;
+            let compacted_to = handle.compacted().to;
             let is_indexed = handle.indexed.borrow().is_some_and(|coverage| coverage.indexed_to >= compacted_to);
             let is_due = match erased.get(&replica) {
                 Some((to, at)) => compacted_to > *to && at.elapsed() >= ERASE_EVERY,

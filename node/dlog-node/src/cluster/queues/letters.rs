@@ -52,9 +52,10 @@ pub fn places(catalogue: &Catalogue, status: &Status) -> Vec<Place> {
 /// The deleted parts of partitions in which the queue has letters.
 pub fn deleted(catalogue: &Catalogue, status: &Status, found: &Found) -> Vec<LetterRange> {
     let deleted_part = |&(partition, first): &(Partition, u64)| {
-        let log_start = match catalogue.was_topic_deleted(partition.0) {
-            true => Offset::MAX.0,
-            false => found.get(&place_of(catalogue, (partition, first))?)?.log_start,
+        let log_start = if catalogue.was_topic_deleted(partition.0) {
+            Offset::MAX.0
+        } else {
+            found.get(&place_of(catalogue, (partition, first))?)?.log_start
         };
         (log_start > first).then(|| LetterRange::new(Span::new(partition, 0..log_start), None))
     };

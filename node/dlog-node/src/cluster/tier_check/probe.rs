@@ -27,7 +27,8 @@ pub async fn probe(context: &NodeContext, request: &ProbeTierRequest) -> ProbeTi
 
 /// Returns the nodes whose probes were listed.
 async fn run(context: &NodeContext, remote: &Remote, request: &ProbeTierRequest) -> Result<Vec<u32>, StoreError> {
-    let (own, prefix) = (context.node_id().0, format!("{:016x}-", request.check));
+    let own = context.node_id().0;
+    let prefix = format!("{:016x}-", request.check);
     let key = |node: u32| format!("{FOLDER}/{prefix}{node}");
     let mut seen = Vec::new();
     match request.step() {
@@ -52,8 +53,9 @@ async fn run(context: &NodeContext, remote: &Remote, request: &ProbeTierRequest)
 }
 
 async fn read(remote: &Remote, key: &str) -> Result<(), StoreError> {
-    match remote.get(key, None).await? == key {
-        true => Ok(()),
-        false => Err(StoreError::Failed(format!("{key} has other bytes than were written"))),
+    if remote.get(key, None).await? == key {
+        Ok(())
+    } else {
+        Err(StoreError::Failed(format!("{key} has other bytes than were written")))
     }
 }

@@ -35,7 +35,9 @@ struct Last {
 impl History {
     /// Divides a list into runs of known heartbeats, and the new ones.
     pub(super) fn shorten(&mut self, list: Vec<Heartbeat>) -> (HeartbeatRuns, Vec<Heartbeat>) {
-        let (mut runs, mut repeated, mut new) = (HeartbeatRuns::default(), Vec::with_capacity(list.len()), Vec::new());
+        let mut runs = HeartbeatRuns::default();
+        let mut repeated = Vec::with_capacity(list.len());
+        let mut new = Vec::new();
         let mut expected = None;
         for heartbeat in list {
             let Some(last) = self.last.get(&heartbeat.log).filter(|last| last.heartbeat == heartbeat) else {

@@ -40,7 +40,10 @@ impl PartitionReader {
         while from < end {
             let found = self.offset_for_time(at, from..end, deadline).await?;
             // The search itself skips markers.
-            let Some(offset) = found.filter(|_| self.aborts().is_some()) else { return Ok(found) };
+            let Some(offset) = found else { return Ok(found) };
+            if self.aborts().is_none() {
+                return Ok(found);
+            }
             let (visible, next) = self.read_visible(offset..end, deadline).await?;
             from = visible.first().map_or(next, |offsets| offsets.start);
             if from == offset {
@@ -71,7 +74,8 @@ impl PartitionReader {
         Range { start, end }: Range<Offset>,
         deadline: Instant,
     ) -> Result<Option<Offset>, ErrorDetail> {
-        let (local, mut from) = (self.first_to_search(), start.max(self.replica.log_start()));
+        let local = self.first_to_search();
+        let mut from = start.max(self.replica.log_start());
         while from < local.min(end) && at <= self.greatest_tiered_time() {
             let (batches, next) = self.block_with_time(from, at, deadline).await?;
             let search = move |batches: Arc<Batches>| {
@@ -122,7 +126,8 @@ impl PartitionReader {
         deadline: Instant,
     ) -> Result<TimestampMs, ErrorDetail> {
         while !offsets.is_empty() {
-            let (above, range) = (TimestampMs(greatest.0.saturating_add(1)), offsets.clone());
+            let above = TimestampMs(greatest.0.saturating_add(1));
+            let range = offsets.clone();
             let (batches, next) = self.block_with_time(range.start, above, deadline).await?;
             let search = move |batches: Arc<Batches>| {
                 let all = with_headers(&batches, range.start);

@@ -13,7 +13,9 @@ pub fn fill(read: BatchRead, from: Offset, bytes_max: usize, memory: &mut Reserv
     let held = memory.bytes();
     memory.grow_if_spare(bytes_max);
     let room = bytes_max.min(memory.bytes());
-    let (mut batches, mut next, mut bytes) = (Vec::new(), from, 0);
+    let mut batches = Vec::new();
+    let mut next = from;
+    let mut bytes = 0;
     for (batch, end) in covered(&read, from) {
         if bytes > 0 && bytes + batch.len() > room {
             break;

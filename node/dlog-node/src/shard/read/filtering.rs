@@ -70,7 +70,8 @@ impl Filtering {
             if memory.try_resize(bytes).is_ok() {
                 read.next = if scanned.is_complete { read.next } else { scanned.next };
                 read.batches = scanned.batches;
-                let (scanned_bytes, scanned_timestamp) = (scanned.scanned_bytes, scanned.timestamp);
+                let scanned_bytes = scanned.scanned_bytes;
+                let scanned_timestamp = scanned.timestamp;
                 return Ok(Chunk { read, memory, is_filtered: true, scanned_bytes, scanned_timestamp });
             }
             // Short runs aren't compressed, so the result may be larger than what was read.

@@ -116,16 +116,20 @@ impl PartitionReader {
         loop {
             let mut recent = slot.lock().await;
             recent.is_used = true;
-            let kept = recent.split.iter().filter(|_| at == start && start >= self.replica.log_start());
-            if let Some(run) = kept.filter_map(|(split, _)| split.plain_run(start..end, wanted.bytes_max)).next() {
+            if at == start
+                && start >= self.replica.log_start()
+                && let Some(run) =
+                    recent.split.iter().find_map(|(split, _)| split.plain_run(start..end, wanted.bytes_max))
+            {
                 return Ok(vec![Piece::batch(run)]);
             }
             let bound = self.bound(&self.replica.progress());
             let expected = (end.0.saturating_sub(at.0) as usize).saturating_mul(recent.bytes_per_offset);
             let mut answer = Answer::new(memory, recent.is_cached);
-            let read = match at < bound {
-                true => answer.read(self, at..bound, expected.min(wanted.bytes_max).max(least_bytes)).await?,
-                false => Some(Read::Wait(Wait::Segment)),
+            let read = if at < bound {
+                answer.read(self, at..bound, expected.min(wanted.bytes_max).max(least_bytes)).await?
+            } else {
+                Some(Read::Wait(Wait::Segment))
             };
             recent.is_cached = answer.is_cached;
             let mut read = match read.ok_or_else(no_memory)? {
@@ -167,9 +171,10 @@ impl Recent {
                 return Ok(pieces);
             }
             let is_whole = at == header.base_offset && header.next_offset() <= end && batch.len() <= room;
-            let piece = match is_whole && (header.codec() == Codec::None || !wanted.is_plain) {
-                true => Piece::batch((header, batch)),
-                false => self.split(&header, batch, at..end, room, memory).await?,
+            let piece = if is_whole && (header.codec() == Codec::None || !wanted.is_plain) {
+                Piece::batch((header, batch))
+            } else {
+                self.split(&header, batch, at..end, room, memory).await?
             };
             at = piece.offsets.end;
             room = room.saturating_sub(piece.bytes());
@@ -190,9 +195,10 @@ impl Recent {
         bytes_max: usize,
         memory: &Memory,
     ) -> Result<Piece, ErrorDetail> {
-        let split = match header.codec() == Codec::None && batch.len() <= SPLIT_HERE_BYTES_MAX {
-            true => SplitBatch::parse_within(&batch, 0).ok(),
-            false => in_lane(move |max| SplitBatch::parse_within(&batch, max).map_err(Unscannable::from)).await?,
+        let split = if header.codec() == Codec::None && batch.len() <= SPLIT_HERE_BYTES_MAX {
+            SplitBatch::parse_within(&batch, 0).ok()
+        } else {
+            in_lane(move |max| SplitBatch::parse_within(&batch, max).map_err(Unscannable::from)).await?
         };
         let Some((run, split)) = split.and_then(|split| Some((split.plain_run(offsets.clone(), bytes_max)?, split)))
         else {

@@ -48,7 +48,8 @@ impl PartitionReader {
     }
 
     fn search_from(&self, offset: Offset) -> Flight<Option<Offset>> {
-        let (local_start, end) = (self.replica.local_start(), self.bound(&self.replica.progress()));
+        let local_start = self.replica.local_start();
+        let end = self.bound(&self.replica.progress());
         let mut searches = self.replica.tiering.searches.lock().expect("no holder panics");
         if let Some(search) = searches.get_mut(&offset).filter(|search| !search.is_outdated(local_start)) {
             search.used_at = Instant::now();
@@ -96,8 +97,10 @@ impl PartitionReader {
     /// Also returns the bytes of the hidden batches that it has read.
     fn pass_hidden(&self, range: Range<Offset>) -> (Offset, Option<TimestampMs>, usize) {
         let range = range.start..range.end.min(self.replica.progress().durable_bound);
-        let (aborts, mut next) = (self.aborts(), range.start);
-        let (mut bytes_max, mut passed) = (1, 0);
+        let aborts = self.aborts();
+        let mut next = range.start;
+        let mut bytes_max = 1;
+        let mut passed = 0;
         while next < range.end
             && passed < LAG_BYTES_MAX
             && let Some(reader) = self.replica.reader()

@@ -43,7 +43,8 @@ impl PartitionReader {
     /// Reads from one block of the store, if that is in the cache. Otherwise a fetch goes on without the
     /// reader, and its error waits for the next read of the offset.
     pub(super) fn read_tiered(&self, range: Range<Offset>, bytes_max: usize) -> Result<Read, ErrorDetail> {
-        let (offset, mut fetches) = (range.start, self.replica.tiering.fetches.lock().expect("no holder panics"));
+        let offset = range.start;
+        let mut fetches = self.replica.tiering.fetches.lock().expect("no holder panics");
         fetches.retain(|_, fetch| {
             fetch.result().is_none_or(|error| error.is_some_and(|(_, at)| at.elapsed() < ERROR_KEPT))
         });

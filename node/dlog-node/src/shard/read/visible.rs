@@ -22,7 +22,8 @@ impl PartitionReader {
     /// # Errors
     /// If the log's clean part can't be read.
     pub async fn count_records(&self, range: Range<Offset>) -> Result<u64, ErrorDetail> {
-        let (is_dense, offsets) = (self.is_dense_from(range.start), range.end.0.saturating_sub(range.start.0));
+        let is_dense = self.is_dense_from(range.start);
+        let offsets = range.end.0.saturating_sub(range.start.0);
         Ok(self.with_segments(is_dense, |reader| reader.count_records(range)).await?.unwrap_or(offsets))
     }
 
@@ -54,14 +55,16 @@ impl PartitionReader {
         if !self.replica.progress().has_transactions || count == 0 || at_most <= self.replica.log_start() {
             return Ok(at_most);
         }
-        let (mut missing, mut step) = (count, count.min(STEP_RECORDS_MAX / 2));
+        let mut missing = count;
+        let mut step = count.min(STEP_RECORDS_MAX / 2);
         'search: loop {
             step = step.saturating_mul(2);
             let start = self.last_records(step, end).await?;
             if start >= end {
                 return Ok(start);
             }
-            let (mut all, mut next) = (Vec::new(), start);
+            let mut all = Vec::new();
+            let mut next = start;
             while next < end {
                 let visible;
                 (visible, next) = self.read_visible(next..end, deadline).await?;
@@ -86,7 +89,8 @@ impl PartitionReader {
     /// Counts the hidden offsets right below a new log start, while they can still be read. If that
     /// fails or takes longer than `within`, none count: a deletion must not depend on a read.
     pub(crate) async fn measure_log_start(&self, offset: Offset, within: Duration) -> LogStart {
-        let (progress, deadline) = (self.replica.progress(), Instant::now() + within);
+        let progress = self.replica.progress();
+        let deadline = Instant::now() + within;
         if !progress.has_transactions || offset <= self.replica.log_start() || offset > progress.last_stable() {
             return offset.into();
         }

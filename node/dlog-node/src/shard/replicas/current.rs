@@ -77,7 +77,8 @@ impl Replicas {
     }
 
     async fn round(&self) -> Round {
-        let (began, mut applied) = (Instant::now(), self.catalogue_reads.applied.clone());
+        let began = Instant::now();
+        let mut applied = self.catalogue_reads.applied.clone();
         let catch_up = async {
             let index = loop {
                 match self.read_index_of_group_zero().await {
@@ -97,7 +98,8 @@ impl Replicas {
     }
 
     async fn read_index_of_group_zero(&self) -> Option<LogIndex> {
-        let (handle, (reply, answer)) = (self.get(LogId::GROUP_ZERO)?, oneshot::channel());
+        let handle = self.get(LogId::GROUP_ZERO)?;
+        let (reply, answer) = oneshot::channel();
         handle.inbox.send(ShardMessage::ReadIndex { replica: handle.replica, reply });
         let Ok(Ok(Reply::ReadIndex { index, .. })) = answer.await else { return None };
         Some(index)

@@ -73,7 +73,8 @@ impl Replicas {
         check: impl FnOnce(&Catalogue) -> Result<(), E>,
     ) -> Result<Confirmed<T>, Unconfirmed<E>> {
         let catalogue = self.current_catalogue(Instant::now()).await;
-        let (now, mut failures) = (Instant::now(), self.unconfirmed.lock().expect("no holder panics"));
+        let now = Instant::now();
+        let mut failures = self.unconfirmed.lock().expect("no holder panics");
         let first = failures.filter(|it| now < it.last + FORGOTTEN_AFTER).map_or(now, |it| it.first);
         *failures = catalogue.is_err().then_some(Failures { first, last: now });
         drop(failures);

@@ -59,9 +59,10 @@ impl ReplicaHandle {
     /// `shutting_down`.
     pub fn ask_for_end(&self) -> Result<EndAsked, ErrorDetail> {
         let (reply, answer) = oneshot::channel();
-        match self.inbox.send(ShardMessage::ReadIndex { replica: self.replica, reply }) {
-            true => Ok(EndAsked(answer)),
-            false => Err(shutting_down()),
+        if self.inbox.send(ShardMessage::ReadIndex { replica: self.replica, reply }) {
+            Ok(EndAsked(answer))
+        } else {
+            Err(shutting_down())
         }
     }
 
@@ -199,7 +200,8 @@ impl ReplicaHandle {
     /// Whether no recent check has found this replica behind its leader. A follower hears only of commits
     /// that it has itself, so calls start a check in the background that asks the leader.
     pub(crate) fn keeps_up(self: &Arc<Self>) -> bool {
-        let (now, mut check) = (Instant::now(), self.lag_check.lock().expect("no holder panics"));
+        let now = Instant::now();
+        let mut check = self.lag_check.lock().expect("no holder panics");
         if check.begun_at.is_none_or(|at| now >= at + LAG_MAX) {
             check.begun_at = Some(now);
             let replica = Arc::clone(self);

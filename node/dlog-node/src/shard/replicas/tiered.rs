@@ -82,9 +82,12 @@ impl ReplicaHandle {
 
     /// The present status. It never waits.
     pub fn tier_status(&self) -> TierStatus {
-        let (tiered, leads) = (self.tiered(), self.progress().role == Role::Leader);
-        let (tiered_end, mut keeping) = (self.tiered_offsets().end, self.tiering.keeping());
-        let segments = self.reader().filter(|_| leads && keeping.uploads).map(|reader| reader.local_segments());
+        let tiered = self.tiered();
+        let leads = self.progress().role == Role::Leader;
+        let tiered_end = self.tiered_offsets().end;
+        let mut keeping = self.tiering.keeping();
+        let segments =
+            if leads && keeping.uploads { self.reader().map(|reader| reader.local_segments()) } else { None };
         let mut waiting = dlog_tier::waiting_segments(segments.as_deref().unwrap_or_default(), tiered_end);
         let behind_bytes = waiting.clone().map(|segment| segment.facts.bytes).sum();
         let earlier = keeping.waiting.filter(|(end, _)| *end > tiered_end);

@@ -159,12 +159,14 @@ impl Port {
             // request. And a leader gets this disk's state only with the answer to its next
             // heartbeat.
             Output::Refused { from, refusal } if is_usual(&refusal) => {
-                let (partition, peer) = (self.name(replica), self.replicas.names.of_node(from.node()));
+                let partition = self.name(replica);
+                let peer = self.replicas.names.of_node(from.node());
                 tracing::debug!(partition, peer, %refusal, "a peer's message came too early or too late");
             }
             Output::Refused { from, refusal: Refusal::Committed(index) } => self.note_fork(replica, from, index),
             Output::Refused { from, refusal } => {
-                let (partition, peer) = (self.name(replica), self.replicas.names.of_node(from.node()));
+                let partition = self.name(replica);
+                let peer = self.replicas.names.of_node(from.node());
                 tracing::warn!(partition, peer, %refusal, "rejected a message from a peer");
             }
             Output::Fatal { reason } => crate::base::fatal::fatal(&format!("{}: {reason}", self.name(replica))),
@@ -174,7 +176,8 @@ impl Port {
     fn note_fork(&self, replica: ReplicaId, leader: ReplicaId, index: LogIndex) {
         let handle = self.logs.get(&replica).and_then(|log| self.replicas.get(*log));
         if handle.is_some_and(|handle| handle.fork.set((leader.node(), index)).is_ok()) {
-            let (partition, peer) = (self.name(replica), self.replicas.names.of_node(leader.node()));
+            let partition = self.name(replica);
+            let peer = self.replicas.names.of_node(leader.node());
             tracing::error!(partition, peer, %index, "the history has forked: a leader lacks a committed entry");
         }
     }

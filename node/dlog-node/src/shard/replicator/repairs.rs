@@ -28,7 +28,9 @@ impl ReplicatorShell {
                 self.repairs.examined.remove(&(replica, segment));
                 if !faults.is_empty() {
                     if self.repairs.known.insert((replica, segment)) {
-                        let (partition, segment, faults) = (self.port.name(replica), segment.file(), faults.len());
+                        let partition = self.port.name(replica);
+                        let segment = segment.file();
+                        let faults = faults.len();
                         tracing::error!(
                             partition,
                             segment,

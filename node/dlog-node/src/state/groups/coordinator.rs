@@ -95,7 +95,8 @@ impl Environment for Task {
 impl Task {
     /// Runs until the replica is deleted or the node stops.
     pub async fn run(self, mut queue: mpsc::UnboundedReceiver<Asked>) {
-        let (mut progress, mut led_term) = (self.handle.watch(), None);
+        let mut progress = self.handle.watch();
+        let mut led_term = None;
         let options = DriverOptions { expire_every: self.expire_every, ..DriverOptions::default() };
         let mut driver = Driver::<Coordinator<Waiting>>::new(options);
         loop {

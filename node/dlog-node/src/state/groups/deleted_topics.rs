@@ -39,7 +39,7 @@ pub(super) async fn check(context: &NodeContext, before: &Catalogue, topics: &[T
     let again = |text: String| ErrorDetail::unknown(ErrorCode::NoLeader, Stage::Service, text);
     context.until_current().await.map_err(|error| again(error.message))?;
     let now = context.catalogue();
-    match topics.iter().find_map(|topic| before.topic(*topic).filter(|_| now.topic(*topic).is_none())) {
+    match topics.iter().find_map(|topic| if now.topic(*topic).is_none() { before.topic(*topic) } else { None }) {
         Some(deleted) => Err(again(format!("topic {} was deleted meanwhile", deleted.name))),
         None => Ok(()),
     }

@@ -87,7 +87,8 @@ impl Groups {
         let lately = lately.filter_map(|(number, state)| Some((number, state?)));
         let mut tasks = JoinSet::new();
         for (number, state) in BTreeMap::from_iter(lately.chain(context.groups.led_states(context))) {
-            let (context, request) = (Arc::clone(context), request.clone());
+            let context = Arc::clone(context);
+            let request = request.clone();
             tasks.spawn(async move {
                 match context.groups.ask_number(&context, number, request.clone()).await {
                     Ok(answer) => Some((number, answer.ok()?, state)),

@@ -75,11 +75,13 @@ impl<D: Disk> Generator<D> {
             return Err(Refusal::UsedUp);
         }
         let ceiling = ceiling_time(self.ceiling.get());
-        match now.0.abs_diff(ceiling.0) >= CLOCK_DISTANCE_MAX_MS {
-            true if now > ceiling => Err(Refusal::ClockAhead { ceiling }),
-            true => Err(Refusal::ClockBehind { ceiling }),
-            false if now < EPOCH && ceiling == EPOCH => Err(Refusal::ClockBehind { ceiling }),
-            false => Ok(start..end),
+        let is_far = now.0.abs_diff(ceiling.0) >= CLOCK_DISTANCE_MAX_MS;
+        if is_far && now > ceiling {
+            Err(Refusal::ClockAhead { ceiling })
+        } else if is_far || (now < EPOCH && ceiling == EPOCH) {
+            Err(Refusal::ClockBehind { ceiling })
+        } else {
+            Ok(start..end)
         }
     }
 }

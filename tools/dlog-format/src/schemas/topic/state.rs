@@ -126,10 +126,12 @@ impl State {
 
     fn note_spelling(&mut self, key: &Key, text: &str, is_live: bool) {
         let known = self.spellings.entry(key.clone()).or_default();
-        match is_live {
-            true if known.insert(text.to_owned()) => self.bytes += 2 * text.len(),
-            false if known.remove(text) => self.bytes -= 2 * text.len(),
-            _ => {}
+        if is_live {
+            if known.insert(text.to_owned()) {
+                self.bytes += 2 * text.len();
+            }
+        } else if known.remove(text) {
+            self.bytes -= 2 * text.len();
         }
         if known.is_empty() {
             self.spellings.remove(key);

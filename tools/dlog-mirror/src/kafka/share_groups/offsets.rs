@@ -153,7 +153,8 @@ fn error(bytes: &mut impl Buf) -> Result<i16> {
 
 fn skip_tags(bytes: &mut impl Buf) -> Result<()> {
     for _ in 0..varint(bytes)? {
-        let (_tag, length) = (varint(bytes)?, varint(bytes)?);
+        let _tag = varint(bytes)?;
+        let length = varint(bytes)?;
         take(bytes, length)?;
     }
     Ok(())

@@ -50,7 +50,8 @@ impl Comparison {
         if new.json["uniqueItems"] == true && old.json["uniqueItems"] != true {
             return incompatible("uniqueItems is new");
         }
-        let ((first, rest), (old_first, old_rest)) = (items(new), items(old));
+        let (first, rest) = items(new);
+        let (old_first, old_rest) = items(old);
         for index in 0..first.len().max(old_first.len()) {
             within(index, self.compare(item(new, index), item(old, index)))?;
         }
@@ -84,9 +85,10 @@ impl Comparison {
     }
 
     fn compare_keyword(&mut self, keyword: &str, new: Node<'_>, old: Node<'_>) -> Verdict {
-        match fits(self.compare(new.or_anything(new.keyword(keyword)), old.or_anything(old.keyword(keyword))))? {
-            true => Ok(()),
-            false => incompatible(format!("{keyword} is new or narrower")),
+        if fits(self.compare(new.or_anything(new.keyword(keyword)), old.or_anything(old.keyword(keyword))))? {
+            Ok(())
+        } else {
+            incompatible(format!("{keyword} is new or narrower"))
         }
     }
 

@@ -82,7 +82,8 @@ impl BatchReader {
         let cannot = || format!("can't read {}", path.display());
         let mut file = match File::open(path) {
             Err(error) if error.kind() == ErrorKind::NotFound => {
-                let (path, why) = (path.display().to_string(), "the file is missing".to_owned());
+                let path = path.display().to_string();
+                let why = "the file is missing".to_owned();
                 return Err(Damage { path, intact: Extent::empty(passed.partition), why }.into());
             }
             file => file.with_context(cannot)?,

@@ -59,18 +59,21 @@ impl LettersFile {
         }
         let mut file = LettersFile::default();
         // The letters of hidden jobs would look settled.
-        for tail in page.tails.iter().filter(|_| page.hidden == 0) {
-            let own = page.ranges.iter().filter_map(|range| range.letters.as_ref());
-            let own = own
-                .filter(|it| (it.topic_id, it.partition) == (tail.topic_id, tail.partition) && it.first < tail.first);
-            let mut first = 0;
-            for range in own.chain([tail]) {
-                file.settled.extend((first < range.first).then(|| Offsets {
-                    first,
-                    end: range.first,
-                    ..tail.clone().into()
-                }));
-                first = range.end;
+        if page.hidden == 0 {
+            for tail in page.tails.iter() {
+                let own = page.ranges.iter().filter_map(|range| range.letters.as_ref());
+                let own = own.filter(|it| {
+                    (it.topic_id, it.partition) == (tail.topic_id, tail.partition) && it.first < tail.first
+                });
+                let mut first = 0;
+                for range in own.chain([tail]) {
+                    file.settled.extend((first < range.first).then(|| Offsets {
+                        first,
+                        end: range.first,
+                        ..tail.clone().into()
+                    }));
+                    first = range.end;
+                }
             }
         }
         for range in page.ranges {

@@ -148,7 +148,8 @@ pub async fn restore(client: &Client, mut users: Vec<UserFile>, dry_run: bool) -
         client.security().change(change).await.context("can't restore the users")?;
     }
     if !users.is_empty() {
-        let (tense, list) = (if dry_run { "would be" } else { "are" }, selection::list(&names(&users)));
+        let tense = if dry_run { "would be" } else { "are" };
+        let list = selection::list(&names(&users));
         out::note(format!("users that {tense} restored: {list}; each needs a new login: dlog token create USER"));
     }
     users.retain(|user| user.had_password);

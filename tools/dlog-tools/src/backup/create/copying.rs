@@ -63,15 +63,21 @@ impl PartitionBackup {
     pub async fn run(mut self) -> anyhow::Result<PartitionResult> {
         let mut file = tokio::task::block_in_place(|| BatchWriter::open(&self.path, self.known))?;
         self.meter.add(file.has.bytes);
-        let (had, before) = (file.has, file.has.next_offset);
-        let (mut missing, mut missed) = (Vec::new(), 0);
-        let (mut skipped, mut end) = (Vec::new(), None);
+        let had = file.has;
+        let before = file.has.next_offset;
+        let mut missing = Vec::new();
+        let mut missed = 0;
+        let mut skipped = Vec::new();
+        let mut end = None;
         while end.is_none()
             && self.has_news(file.has)?
             && let Err(error) = self.copy_all(&mut file, &mut missed).await
         {
             // No other replica can help, so a survivor's backup keeps all that is readable.
-            let Some(held) = self.origin.held.as_ref().filter(|_| is_unreadable(&error)) else { return Err(error) };
+            let Some(held) = self.origin.held.as_ref() else { return Err(error) };
+            if !is_unreadable(&error) {
+                return Err(error);
+            }
             if let Some(damage) = damage::at(&self.origin, self.position, &error).await? {
                 skipped.push(damage.offsets.clone());
                 missing.push(self.skip(damage).await?);
@@ -108,7 +114,9 @@ impl PartitionBackup {
     /// start, and perhaps the unconfirmed ones.
     async fn salvage(&mut self, file: &mut BatchWriter, skipped: &mut Vec<Range<u64>>) -> anyhow::Result<Vec<Missing>> {
         let Some(held) = &self.origin.held else { return Ok(Vec::new()) };
-        let (survivor, partition, mut missing) = (Arc::clone(&held.survivor), self.known.partition, Vec::new());
+        let survivor = Arc::clone(&held.survivor);
+        let partition = self.known.partition;
+        let mut missing = Vec::new();
         let local_start = held.local.replica.as_ref().map_or(0, |replica| replica.local_start);
         let mut request = SalvageRequest {
             topic: Some((&TopicRef::Id(self.origin.replicas.id)).into()),
@@ -157,7 +165,8 @@ impl PartitionBackup {
 
     /// Moves behind damage. The gap is stored first: a run that resumes can't tell what this one skipped.
     async fn skip(&mut self, Damage { offsets, cause }: Damage) -> anyhow::Result<Missing> {
-        let (partition, why) = (self.known.partition, Why::Unreadable);
+        let partition = self.known.partition;
+        let why = Why::Unreadable;
         self.store(Gap { partition, why, offsets: Some(offsets.clone()) }).await?;
         self.position = offsets.end;
         let detail = format!(
@@ -171,7 +180,9 @@ impl PartitionBackup {
     /// Whether the origin reaches the file's end. A survivor may lag, and the backup of a survivor
     /// may have passed a transaction at which a leader stops.
     fn has_news(&self, has: Extent) -> anyhow::Result<bool> {
-        let (origin, end, next) = (&self.origin, self.origin.end(), has.next_offset);
+        let origin = &self.origin;
+        let end = self.origin.end();
+        let next = has.next_offset;
         ensure!(
             next <= end.max(origin.marks.uncommitted_end) || origin.held.is_some(),
             "{} ends at offset {end}, but its backup ends at {next}: use another directory",
@@ -184,7 +195,9 @@ impl PartitionBackup {
     async fn copy_all(&mut self, file: &mut BatchWriter, missed: &mut u64) -> anyhow::Result<()> {
         let mut tried = None;
         loop {
-            let (before, log_start, until) = (file.has, self.origin.marks.log_start, self.origin.end());
+            let before = file.has;
+            let log_start = self.origin.marks.log_start;
+            let until = self.origin.end();
             let copied = self.copy(file, self.origin.start(), until).await;
             let lost_below = self.origin.marks.lost_below();
             let lost = lost_below.saturating_sub(before.next_offset.max(self.read_to.unwrap_or(0)));
@@ -229,7 +242,8 @@ impl PartitionBackup {
             let from = Offset(self.position);
             if let Some((header, bytes)) = batches.first().filter(|(header, _)| header.base_offset < from) {
                 let rest = tokio::task::block_in_place(|| batch_cut::from_offset(bytes, from)).with_context(|| {
-                    let (Replicas { topic, partition, .. }, end) = (&self.origin.replicas, header.next_offset());
+                    let Replicas { topic, partition, .. } = &self.origin.replicas;
+                    let end = header.next_offset();
                     format!(
                         "{topic}/{partition} begins inside a batch that can't be decoded; the next begins at \
                          offset {end}"
@@ -249,7 +263,8 @@ impl PartitionBackup {
         if has.records == 0 {
             self.tombstones_below = removed_below;
         } else if removed_below > self.tombstones_below.max(has.next_offset) {
-            let (Replicas { topic, partition, .. }, next) = (&self.origin.replicas, has.next_offset);
+            let Replicas { topic, partition, .. } = &self.origin.replicas;
+            let next = has.next_offset;
             let folder = self.path.parent().unwrap_or(&self.path).display();
             bail!(
                 "the backup of {topic}/{partition} ends at offset {next}, and compaction has since removed \

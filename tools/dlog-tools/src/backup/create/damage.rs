@@ -32,7 +32,8 @@ pub async fn at(origin: &Origin, offset: u64, error: &anyhow::Error) -> anyhow::
 async fn first_readable(origin: &Origin, damaged: u64) -> u64 {
     let end = origin.end();
     let is_readable = async |offset| origin.read(offset, end).patient(Duration::ZERO).next().await.is_ok();
-    let (mut bad, mut good) = (damaged, damaged + 1);
+    let mut bad = damaged;
+    let mut good = damaged + 1;
     while good < end && !is_readable(good).await {
         (bad, good) = (good, end.min(2 * good - damaged));
     }

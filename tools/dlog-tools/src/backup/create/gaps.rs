@@ -59,7 +59,9 @@ pub fn after_copy(mut gaps: Vec<Gap>, origin: &Origin, progress: Progress, skipp
     };
     let Some(replica) = &held.local.replica else { return gaps };
     gaps.retain_mut(|gap| shrink(gap, progress));
-    let (partition, reached, end) = (origin.replicas.partition, progress.reached, origin.end());
+    let partition = origin.replicas.partition;
+    let reached = progress.reached;
+    let end = origin.end();
     add(&mut gaps, partition, Why::InStore, in_store(origin, progress.before));
     skipped.into_iter().for_each(|offsets| add(&mut gaps, partition, Why::Unreadable, offsets));
     add(&mut gaps, partition, Why::Unreadable, reached.max(origin.start())..end);

@@ -19,7 +19,11 @@ pub struct Held {
 impl Held {
     /// The records below this offset aren't read, because they are in the object store.
     pub fn skipped_below(&self) -> u64 {
-        self.local.replica.as_ref().filter(|_| self.survivor.without_store).map_or(0, |replica| replica.local_start)
+        if self.survivor.without_store {
+            self.local.replica.as_ref().map_or(0, |replica| replica.local_start)
+        } else {
+            0
+        }
     }
 
     /// What the survivor can't add to a file that has this part.
@@ -54,12 +58,14 @@ impl Held {
 
 /// What a replica can't add to a file that ends at the offset `saved`.
 fn beyond(node: &str, replica: &LocalReplica, saved: u64, skipped_below: u64) -> Vec<(Why, String)> {
-    let (end, mut causes) = (replica.end, Vec::new());
+    let end = replica.end;
+    let mut causes = Vec::new();
     if saved > end {
         let detail = format!("{node} lags: it ends at offset {end}, and earlier backups have reached {saved}");
         causes.push((Why::BehindBackup, detail));
     }
-    let (first, last) = (saved.max(replica.log_start), saved.max(end));
+    let first = saved.max(replica.log_start);
+    let last = saved.max(end);
     if skipped_below > first {
         let detail = format!("offsets {first} to {} are only in the object store, and are left out", skipped_below - 1);
         causes.push((Why::InStore, detail));

@@ -31,7 +31,10 @@ impl Origin {
         let mut all = concurrent::run(Vec::from_iter(partitions.into_iter().map(ask))).await?;
         let mut open = HeldBack::default();
         all.iter().for_each(|origin| open.note(&origin.marks, None));
-        let Some(first) = all.first().filter(|_| !open.is_empty()) else { return Ok(all) };
+        let Some(first) = all.first() else { return Ok(all) };
+        if open.is_empty() {
+            return Ok(all);
+        }
         open.wait(&first.replicas.client.admin(), first.replicas.topic.as_str(), HeldBack::WAIT).await?;
         let waited = all.iter().filter(|origin| origin.marks.high_watermark < origin.marks.uncommitted_end);
         for now in concurrent::run(Vec::from_iter(waited.map(|origin| ask(origin.replicas.clone())))).await? {

@@ -128,8 +128,10 @@ impl Source {
         let summaries = BTreeMap::from_iter(summaries.into_iter().map(|topic| (topic.id, topic)));
         let mut descriptions = if wanted > DESCRIBED_MAX { self.descriptions().await? } else { BTreeMap::new() };
         let topic = |(name, shape): (String, TopicShape)| {
-            let (summary, description) = (summaries.get(&shape.id.0), descriptions.remove(&shape.id.0));
-            let (replicas, bytes) = (summary.map(|it| it.replicas), summary.map_or(0, |it| it.bytes));
+            let summary = summaries.get(&shape.id.0);
+            let description = descriptions.remove(&shape.id.0);
+            let replicas = summary.map(|it| it.replicas);
+            let bytes = summary.map_or(0, |it| it.bytes);
             (name.clone(), SourceTopic { name, shape, replicas, bytes, description, local: Vec::new() })
         };
         Ok(shapes.into_iter().map(topic).collect())
@@ -137,7 +139,9 @@ impl Source {
 
     /// The descriptions of all topics by id, each with only some of its partitions.
     async fn descriptions(&self) -> anyhow::Result<BTreeMap<u64, TopicDescription>> {
-        let (admin, mut all, mut skip) = (self.client.admin(), BTreeMap::new(), 0);
+        let admin = self.client.admin();
+        let mut all = BTreeMap::new();
+        let mut skip = 0;
         loop {
             let request = ListPartitionsRequest { skip, limit: PAGE_PARTITIONS, ..ListPartitionsRequest::default() };
             let page = admin.page_of_partitions(None, request).await.context("can't list the topics' settings")?;
@@ -161,7 +165,9 @@ impl Source {
 
     /// Where the first `count` partitions of a topic are read, and how far.
     pub async fn origins(&self, topic: &SourceTopic, count: u32) -> anyhow::Result<Vec<Origin>> {
-        let (name, id, timeout) = (TopicName::new(&topic.name)?, topic.shape.id, self.timeout);
+        let name = TopicName::new(&topic.name)?;
+        let id = topic.shape.id;
+        let timeout = self.timeout;
         let replicas =
             |partition| Replicas { client: self.client.clone(), topic: name.clone(), id, partition, timeout };
         let Some(survivor) = &self.survivor else {

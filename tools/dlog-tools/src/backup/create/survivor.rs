@@ -38,12 +38,16 @@ impl Survivor {
             let names = Vec::from_iter(nodes.iter().map(|node| node.name.clone()));
             bail!("there is no node {} in the cluster; it has {}", escape(name), selection::list(&names));
         };
-        let (without_store, timeout, mut first_error) = (args.without_store, args.client.timeout(), None);
+        let without_store = args.without_store;
+        let timeout = args.client.timeout();
+        let mut first_error = None;
         // Without a majority, a node that has started under another address can't register it.
         for address in [&node.client_address].into_iter().chain(args.client.server.iter().flatten()) {
             match connect(client, address, node.id).await {
                 Ok(channel) => {
-                    let (name, address, client) = (name.to_owned(), address.clone(), client.clone());
+                    let name = name.to_owned();
+                    let address = address.clone();
+                    let client = client.clone();
                     let with_unconfirmed = args.with_unconfirmed;
                     return Ok(Survivor { name, address, without_store, with_unconfirmed, client, channel, timeout });
                 }
@@ -75,7 +79,9 @@ impl Survivor {
         known: Vec<GroupFile>,
         topics: &BTreeMap<String, TopicShape>,
     ) -> anyhow::Result<SourceGroups> {
-        let (mut positions, mut lacking, mut holders) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
+        let mut positions = Vec::new();
+        let mut lacking = BTreeSet::new();
+        let mut holders = BTreeSet::new();
         for coordinator in 0..COORDINATORS {
             let mut after = None;
             loop {
@@ -96,7 +102,8 @@ impl Survivor {
         }
         let missing = (!lacking.is_empty()).then(|| {
             let count = lacking.len();
-            let (name, holders) = (&self.name, selection::list(&Vec::from_iter(holders)));
+            let name = &self.name;
+            let holders = selection::list(&Vec::from_iter(holders));
             let detail = format!(
                 "{name} has no working replica of {count} of the {COORDINATORS} logs that keep committed offsets and \
                  queues; they are on {holders}"
@@ -252,7 +259,8 @@ fn newest(known: Vec<GroupFile>, local: Vec<LocalPosition>, topics: &BTreeMap<St
     let names = BTreeMap::from_iter(topics.iter().map(|(name, shape)| (shape.id.0, name)));
     for LocalPosition { group, topic_id: id, partition, offset, metadata, committed_ms } in local {
         let Some(topic) = names.get(&id).map(|name| (*name).clone()) else { continue };
-        let (positions, committed_ms) = (groups.entry(group).or_default(), Some(committed_ms));
+        let positions = groups.entry(group).or_default();
+        let committed_ms = Some(committed_ms);
         if positions.get(&(id, partition)).is_none_or(|known| known.committed_ms <= committed_ms) {
             let at = CommittedOffset {
                 topic,

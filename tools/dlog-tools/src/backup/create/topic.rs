@@ -71,14 +71,19 @@ impl TopicBackup<'_> {
         if known.as_ref() != Some(&begun) {
             self.archive.write_topic(&begun)?;
         }
-        let (mut jobs, (skips, mut skipped)) = (Vec::with_capacity(origins.len()), mpsc::channel(1));
+        let mut jobs = Vec::with_capacity(origins.len());
+        let (skips, mut skipped) = mpsc::channel(1);
         for ((origin, known), tombstones_below) in
             origins.into_iter().zip(&topic.partitions).zip(&topic.tombstones_below)
         {
-            let (path, meter) = (self.archive.partition_path(&topic.name, known.partition), Arc::clone(self.meter));
-            let (tombstones_below, read_to) = (*tombstones_below, topic.read_to.get(&known.partition).copied());
+            let path = self.archive.partition_path(&topic.name, known.partition);
+            let meter = Arc::clone(self.meter);
+            let tombstones_below = *tombstones_below;
+            let read_to = topic.read_to.get(&known.partition).copied();
             let gaps = Vec::from_iter(topic.gaps.iter().filter(|gap| gap.partition == known.partition).cloned());
-            let (known, skips, position) = (*known, skips.clone(), 0);
+            let known = *known;
+            let skips = skips.clone();
+            let position = 0;
             jobs.push(
                 PartitionBackup { origin, path, known, tombstones_below, read_to, gaps, meter, skips, position }.run(),
             );
@@ -166,7 +171,9 @@ pub fn saved_part(archive: &Archive, name: &str, id: TopicId) -> anyhow::Result<
 /// Says which records of a topic weren't saved. Returns the partitions that were held back.
 fn report_unsaved(name: &str, copied: &[PartitionResult]) -> Vec<String> {
     for one in copied.iter().filter(|one| one.missed > 0) {
-        let (partition, missed, up_to) = (one.has.partition, one.missed, if one.may_have_gaps { "up to " } else { "" });
+        let partition = one.has.partition;
+        let missed = one.missed;
+        let up_to = if one.may_have_gaps { "up to " } else { "" };
         out::note(format!(
             "{name}/{partition}: retention or a trim deleted {up_to}{missed} records before they could be backed up"
         ));

@@ -18,7 +18,8 @@ pub async fn left_out(
 ) -> anyhow::Result<Vec<PassedTransaction>> {
     let mut all = Vec::new();
     for (origin, known) in origins.iter().zip(&topic.partitions) {
-        let (partition, open) = (known.partition, origin.open_transactions());
+        let partition = known.partition;
+        let open = origin.open_transactions();
         let mut passed = Vec::from_iter(topic.open_transactions.iter().filter(|it| it.partition == partition).copied());
         if passed.is_empty() && open.is_empty() {
             continue;
@@ -43,7 +44,8 @@ pub async fn left_out(
             for open in open {
                 if !passed.iter().any(|it| is_same(it, open)) {
                     // A survivor may lack the marker of a transaction whose records the file has.
-                    let (producer_id, from) = (open.producer_id, open.first_offset.max(next));
+                    let producer_id = open.producer_id;
+                    let from = open.first_offset.max(next);
                     passed.push(PassedTransaction { partition, producer_id, from });
                 }
             }

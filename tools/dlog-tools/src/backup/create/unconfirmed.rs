@@ -21,7 +21,8 @@ pub fn plan(topic: &mut TopicFile, origins: &mut [Origin]) -> anyhow::Result<()>
             );
         }
         let Some(held) = origin.held.as_mut().filter(|held| held.survivor.with_unconfirmed) else { continue };
-        let (node, from) = (held.survivor.name.clone(), end.max(known.next_offset));
+        let node = held.survivor.name.clone();
+        let from = end.max(known.next_offset);
         let has_more = held.local.replica.as_ref().is_some_and(|replica| replica.log_end > from);
         if has_more
             && topic.unconfirmed.entry(known.partition).or_insert(Unconfirmed { node, from }).node == held.survivor.name

@@ -60,7 +60,8 @@ async fn ahead_of_queue(
     plans: &Plans<'_>,
 ) -> anyhow::Result<GroupFile> {
     let known = client.admin().describe_queue(&group.group).await?.partitions;
-    let (mut positions, mut left_dead) = (Vec::new(), 0);
+    let mut positions = Vec::new();
+    let mut left_dead = 0;
     for at in &group.positions {
         let Some(plan) = plans.get(at.topic.as_str()).filter(|plan| at.is_in(&plan.topic)) else { continue };
         let is_ahead = match known.iter().find(|own| own.topic == plan.name && own.partition == at.partition) {

@@ -32,7 +32,8 @@ pub async fn compare(
     marks: &PartitionOffsets,
 ) -> anyhow::Result<Comparison> {
     let (first, end) = kept_end.map_or((0, has.records), |end| (has.first_offset, end));
-    let (common, lacks) = (end.min(marks.high_watermark), marks.high_watermark < end);
+    let common = end.min(marks.high_watermark);
+    let lacks = marks.high_watermark < end;
     let Some(places) = first_and_last(replicas, marks.log_start..common).await? else {
         let gone = "no longer has any of the backup's records, so they can't be compared";
         return Ok(if lacks && has.records > 0 && common > first {
@@ -59,9 +60,10 @@ pub async fn compare(
             return Ok(Comparison::Differs(format!("has a different record at offset {number}")));
         }
     }
-    Ok(match by_others {
-        true => Comparison::Differs("was written to by another producer before the restore was complete".into()),
-        false => Comparison::Same,
+    Ok(if by_others {
+        Comparison::Differs("was written to by another producer before the restore was complete".into())
+    } else {
+        Comparison::Same
     })
 }
 
@@ -89,7 +91,9 @@ async fn first_and_last(replicas: &Replicas, offsets: Range<u64>) -> anyhow::Res
     let first = (header.base_offset.0.max(offsets.start), header, bytes);
     // Logs are read forwards only, so this is a binary search. It tries the last offset first, which
     // has a record unless compaction has removed it.
-    let (mut last, mut end, mut tried) = (first.clone(), offsets.end, offsets.end - 1);
+    let mut last = first.clone();
+    let mut end = offsets.end;
+    let mut tried = offsets.end - 1;
     while last.0 + 1 < end {
         match replicas.first_batch(tried..end).await? {
             Some((header, bytes)) => last = (header.next_offset().0.min(end) - 1, header, bytes),

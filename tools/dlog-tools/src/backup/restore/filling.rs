@@ -78,7 +78,8 @@ impl PartitionRestore {
     async fn fill(&self, from: u64) -> anyhow::Result<u64> {
         let mut sequence = self.sequence(from).await?;
         let mut appender = self.replicas.appender(self.config.clone());
-        let (mut batches, mut at) = (self.read(from), from);
+        let mut batches = self.read(from);
+        let mut at = from;
         while let Some(packed) = batches.recv().await {
             let Packed { bytes, records } = packed?;
             let offset = loop {
@@ -117,7 +118,8 @@ impl PartitionRestore {
     /// The batches from this record on, read ahead on a thread of their own.
     fn read(&self, from: u64) -> mpsc::Receiver<anyhow::Result<Packed>> {
         let (sender, receiver) = mpsc::channel(AHEAD);
-        let (path, has) = (self.path.clone(), self.has);
+        let path = self.path.clone();
+        let has = self.has;
         tokio::task::spawn_blocking(move || {
             let mut packing = match Repacker::open(&path, has, from) {
                 Ok(packing) => packing,

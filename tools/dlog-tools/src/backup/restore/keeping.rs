@@ -45,7 +45,8 @@ async fn append(
     PartitionRestore { replicas, path, has, meter, .. }: &PartitionRestore,
     offsets: Range<u64>,
 ) -> anyhow::Result<()> {
-    let (admin, topic) = (replicas.client.admin(), replicas.topic.to_string());
+    let admin = replicas.client.admin();
+    let topic = replicas.topic.to_string();
     let target = CopyTarget { topic, topic_id: replicas.id, partition: has.partition, source: String::new() };
     let mut backlog = Backlog { end: Offset(offsets.start), batches: [].into(), reach: Offset::ZERO };
     if has.records > 0 && offsets.start < has.next_offset {

@@ -45,7 +45,8 @@ pub async fn restore(
         Vec::from_iter(ranges.flat_map(|it| (it.first..it.end).map(move |at| (it, [at, at + 1]))))
     };
     let letters = restored(admin, archive, plans, single(0)).await?;
-    let (mut remembered, mut without_letters) = (Vec::<[JobRange; 2]>::new(), Vec::new());
+    let mut remembered = Vec::<[JobRange; 2]>::new();
+    let mut without_letters = Vec::new();
     let mut without_records = Vec::<JobRange>::new();
     for (letter, job) in letters.into_iter().zip(restored(admin, archive, plans, single(1)).await?) {
         match (letter, job, remembered.last_mut()) {

@@ -263,7 +263,8 @@ impl Planner {
         id: TopicId,
         marks: &[PartitionOffsets],
     ) -> anyhow::Result<Option<String>> {
-        let (name, partitions) = (&plan.name, &plan.topic.partitions);
+        let name = &plan.name;
+        let partitions = &plan.topic.partitions;
         let would_write = plan.missing_records() > 0 || plan.new_partitions > 0;
         if would_write && marks.len() > partitions.len() {
             return Ok(Some(format!("it has {} partitions, and {} in the backup", marks.len(), partitions.len())));
@@ -288,7 +289,8 @@ impl Planner {
         for marks in marks {
             let saved =
                 partitions.get(marks.partition as usize).map_or(0, |has| plan.kept_end(has).unwrap_or(has.records));
-            let (partition, extra) = (marks.partition, saved.max(marks.log_start));
+            let partition = marks.partition;
+            let extra = saved.max(marks.log_start);
             if extra >= marks.high_watermark {
                 continue;
             }
@@ -316,7 +318,8 @@ impl TopicPlan {
     /// The settings that were set for the topic, if they suit its replicas in this cluster, and
     /// without those of [`tiering`].
     fn own_settings(&self) -> BTreeMap<String, String> {
-        let (mut own, has_all_replicas) = (self.topic.own_settings(), self.replicas == self.topic.replicas);
+        let mut own = self.topic.own_settings();
+        let has_all_replicas = self.replicas == self.topic.replicas;
         own.retain(|key, _| !tiering::SETTINGS.contains(&key.as_str()) && (key != MIN_IN_SYNC || has_all_replicas));
         own
     }
@@ -365,10 +368,11 @@ impl TopicPlan {
     /// The topic's limits that would delete restored records before anybody could use them. Their age
     /// counts from the restore.
     pub fn withheld_retention(&self) -> BTreeMap<String, String> {
-        let (mut own, TopicFile { partitions, log_starts, .. }) = (self.topic.own_settings(), &self.topic);
+        let mut own = self.topic.own_settings();
+        let TopicFile { partitions, log_starts, .. } = &self.topic;
         let has = |key: &str, value: &str| own.get(key).is_some_and(|it| it == value);
-        let (deletes, discards_old) =
-            (self.topic.records() > 0 && !has("cleanup.policy", "compact"), !has(DISCARD, "new"));
+        let deletes = self.topic.records() > 0 && !has("cleanup.policy", "compact");
+        let discards_old = !has(DISCARD, "new");
         let with_deleted =
             partitions.iter().zip(log_starts).filter(|(has, start)| has.records > 0 && has.first_offset < **start);
         let largest = with_deleted.map(|(has, _)| has.bytes).max();
@@ -404,7 +408,8 @@ fn other_mode(keeps_offsets: bool) -> String {
 
 /// Says how a topic differs from its own backup.
 fn explain_original(topic: &TopicFile, marks: &[PartitionOffsets]) {
-    let (name, saved) = (&topic.name, topic.partitions.len());
+    let name = &topic.name;
+    let saved = topic.partitions.len();
     if marks.len() > saved {
         out::note(format!("topic {name} has {} partitions, and {saved} in the backup; back up again", marks.len()));
     }

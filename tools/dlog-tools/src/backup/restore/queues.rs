@@ -54,10 +54,12 @@ pub async fn restore_dead_jobs(
     group: &GroupFile,
     plans: &Plans<'_>,
 ) -> anyhow::Result<()> {
-    let (admin, mut jobs) = (client.admin(), Vec::new());
+    let admin = client.admin();
+    let mut jobs = Vec::new();
     for at in group.positions.iter().filter(|at| !at.dead.is_empty()) {
         let Some(plan) = plans.get(at.topic.as_str()).filter(|plan| at.is_in(&plan.topic)) else { continue };
-        let (topic_id, partition) = (admin.topic_id(&plan.name).await?.0, at.partition);
+        let topic_id = admin.topic_id(&plan.name).await?.0;
+        let partition = at.partition;
         let ranges = tokio::task::block_in_place(|| restored_ranges(archive, plan, partition, &at.dead))?;
         let ranges = ranges.into_iter().filter(|[first, end]| first < end);
         jobs.extend(ranges.map(|[first, end]| JobRange { topic_id, partition, first, end, ..JobRange::default() }));

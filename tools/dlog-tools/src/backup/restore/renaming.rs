@@ -11,7 +11,8 @@ use std::path::Path;
 
 /// Warns if the topic gets another name, and a partition begins or ends with encrypted records.
 pub fn warn(archive: &Archive, plan: &TopicPlan) {
-    let (old, new) = (&plan.topic.name, &plan.name);
+    let old = &plan.topic.name;
+    let new = &plan.name;
     // Damage is reported when the records are restored.
     let is_encrypted = |has: &Extent| has_envelope(&archive.partition_path(old, has.partition), *has).unwrap_or(false);
     if old != new && plan.topic.partitions.iter().any(is_encrypted) {

@@ -31,13 +31,15 @@ pub fn warn(plans: &[TopicPlan]) {
                 plan.name
             ));
         }
-        for (key, value) in plan.withheld_retention().into_iter().filter(|_| !plan.is_done()) {
-            let set = text::command("dlog topic alter", &[&plan.name], &format!("--config {key}={value}"));
-            out::note(format!(
-                "warning: topic {} gets no limit, because its {key}={value} would delete restored records again; if that \
+        if !plan.is_done() {
+            for (key, value) in plan.withheld_retention().into_iter() {
+                let set = text::command("dlog topic alter", &[&plan.name], &format!("--config {key}={value}"));
+                out::note(format!(
+                    "warning: topic {} gets no limit, because its {key}={value} would delete restored records again; if that \
                  setting is right, run later: {set}",
-                plan.name
-            ));
+                    plan.name
+                ));
+            }
         }
     }
     let unknown = names(|plan| plan.deleted_records.is_none());
@@ -72,7 +74,8 @@ pub fn print(args: &RestoreArgs, plans: &[TopicPlan], survey: &Inventory) -> any
     }
     if args.dry_run {
         let row = |plan: &TopicPlan| {
-            let (records, missing) = (plan.topic.records().to_string(), plan.missing_records().to_string());
+            let records = plan.topic.records().to_string();
+            let missing = plan.missing_records().to_string();
             let action = match plan.new_partitions {
                 0 => plan.action().to_owned(),
                 count => format!("{}, add {count} partitions", plan.action()),

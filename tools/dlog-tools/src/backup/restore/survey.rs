@@ -44,7 +44,8 @@ impl Inventory {
     pub fn of(archive: &Archive, named: &[TopicName]) -> anyhow::Result<Inventory> {
         let (chosen, left_out) = selection::choose(archive.topic_names()?, named, "the backup")?;
         selection::print_unselected(&left_out);
-        let (mut survey, mut deleted) = (Inventory { left_out, ..Inventory::default() }, Vec::new());
+        let mut survey = Inventory { left_out, ..Inventory::default() };
+        let mut deleted = Vec::new();
         for name in chosen {
             match survey.intact(archive.finished_topic(&name))? {
                 Some(Some(topic)) => survey.topics.push(archive.recount(topic)?),

@@ -16,16 +16,18 @@ const LOCAL_BYTES_MEANWHILE: &str = "64MiB";
 /// Sets what the backup has of [`SETTINGS`]. Returns their values for the end of the restore; none
 /// if they were refused.
 pub async fn enable(client: &Client, plan: &TopicPlan, dry_run: bool) -> Result<BTreeMap<String, String>, Error> {
-    let (admin, name) = (client.admin(), &plan.name);
+    let admin = client.admin();
+    let name = &plan.name;
     let mut own = plan.topic.own_settings();
     own.retain(|key, _| SETTINGS.contains(&key.as_str()));
     if own.is_empty() || plan.is_done() {
         return Ok(BTreeMap::new());
     }
     let config = meanwhile(own.clone());
-    let set = match dry_run && plan.there.is_none() {
-        true => admin.create_topic(NewTopic { config, dry_run, ..plan.new_topic() }).await.map(drop),
-        false => admin.alter_topic(name, config, dry_run).await.map(drop),
+    let set = if dry_run && plan.there.is_none() {
+        admin.create_topic(NewTopic { config, dry_run, ..plan.new_topic() }).await.map(drop)
+    } else {
+        admin.alter_topic(name, config, dry_run).await.map(drop)
     };
     match set {
         Err(error) if is_refusal(&error) => {

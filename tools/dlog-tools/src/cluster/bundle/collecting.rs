@@ -91,7 +91,8 @@ impl Bundle {
 async fn ask_all(client: &Client, nodes: &[v1::Node], timeout: Duration) -> anyhow::Result<BTreeMap<String, Answers>> {
     let mut asked = JoinSet::new();
     for node in nodes {
-        let (client, node) = (client.clone(), node.clone());
+        let client = client.clone();
+        let node = node.clone();
         asked.spawn(async move {
             let admin = client.admin();
             let (diagnosis, statistics) =

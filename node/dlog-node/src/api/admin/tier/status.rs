@@ -65,9 +65,10 @@ async fn gather(context: &Arc<NodeContext>, catalogue: &Catalogue, topics: &[&To
     for (node, logs) in by_node {
         let context = Arc::clone(context);
         asked.spawn(async move {
-            match node == context.node_id() {
-                true => report(&context, logs).await,
-                false => context.peers.tier_report(node, logs, PEER_TIMEOUT).await.unwrap_or_default().logs,
+            if node == context.node_id() {
+                report(&context, logs).await
+            } else {
+                context.peers.tier_report(node, logs, PEER_TIMEOUT).await.unwrap_or_default().logs
             }
         });
     }
@@ -76,7 +77,8 @@ async fn gather(context: &Arc<NodeContext>, catalogue: &Catalogue, topics: &[&To
 
 /// Reports those of the logs that have a replica on this node.
 pub async fn report(context: &NodeContext, logs: Vec<u64>) -> Reports {
-    let (turns, deadline) = (Arc::new(Semaphore::new(LISTINGS_AT_ONCE)), Instant::now() + STORE_TIMEOUT);
+    let turns = Arc::new(Semaphore::new(LISTINGS_AT_ONCE));
+    let deadline = Instant::now() + STORE_TIMEOUT;
     let mut reports = JoinSet::new();
     for replica in logs.into_iter().filter_map(|log| context.replicas.get(LogId(log))) {
         let turns = Arc::clone(&turns);
@@ -96,7 +98,8 @@ pub async fn report(context: &NodeContext, logs: Vec<u64>) -> Reports {
 
 fn offsets(replica: &ReplicaHandle) -> PartitionTier {
     // The offsets only rise, so reading the lowest first keeps them in order.
-    let (log_start, status) = (replica.log_start(), replica.tier_status());
+    let log_start = replica.log_start();
+    let status = replica.tier_status();
     PartitionTier {
         log_start: log_start.0,
         local_start: status.local_start.0,
